@@ -2,17 +2,14 @@
 //! stores the choice for the next start.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::time::Duration;
 
 use futures_util::future::join_all;
 use if_addrs::IfAddr;
 use ipnet::IpNet;
 use quorate_autojoin::address::{Assigned, Choice, Interfaces, JoinAddress, LocalAddress, Machine};
-use quorate_autojoin::join::throttled_delay;
 use quorate_base::datadir::{DataDir, DataDirError};
-use quorate_base::types::ExponentialBackoff;
-use quorate_config::{Config, Mode};
-use quorate_providers::Kind;
+use quorate_base::host::Real;
+use quorate_config::Config;
 
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
@@ -22,23 +19,44 @@ const RECORD: &str = "address";
 /// Routes are asked for one by one, and a source may list thousands of clients.
 const ROUTES_MAX: usize = 64;
 
-fn interfaces() -> Interfaces {
-    let assigned = |one: if_addrs::Interface| {
-        let prefix = match &one.addr {
-            IfAddr::V4(addr) => addr.prefixlen,
-            IfAddr::V6(addr) => addr.prefixlen,
+/// A machine's network cards, real or simulated.
+pub trait Cards: Sync {
+    fn interfaces(&self) -> Interfaces;
+
+    /// The address at which the route to `to` starts, if there is a route.
+    fn route_start(&self, to: SocketAddr) -> Option<IpAddr>;
+}
+
+impl Cards for Real {
+    fn interfaces(&self) -> Interfaces {
+        let assigned = |one: if_addrs::Interface| {
+            let prefix = match &one.addr {
+                IfAddr::V4(addr) => addr.prefixlen,
+                IfAddr::V6(addr) => addr.prefixlen,
+            };
+            let net = IpNet::new(one.ip(), prefix).ok()?;
+            let interface = one.name;
+            Some(Assigned { interface, net })
         };
-        let net = IpNet::new(one.ip(), prefix).ok()?;
-        let interface = one.name;
-        Some(Assigned { interface, net })
-    };
-    let found = if_addrs::get_if_addrs().unwrap_or_default();
-    Interfaces(found.into_iter().filter_map(assigned).collect())
+        let found = if_addrs::get_if_addrs().unwrap_or_default();
+        Interfaces(found.into_iter().filter_map(assigned).collect())
+    }
+
+    /// Connecting a UDP socket makes the kernel choose a route, and sends nothing.
+    fn route_start(&self, to: SocketAddr) -> Option<IpAddr> {
+        let any: IpAddr = match to {
+            SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+            SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+        };
+        let socket = UdpSocket::bind((any, 0)).ok()?;
+        socket.connect(to).ok()?;
+        Some(socket.local_addr().ok()?.ip())
+    }
 }
 
 /// The machine's addresses, without the floating ones.
 pub(crate) fn local_addresses() -> Vec<LocalAddress> {
-    interfaces().fixed()
+    Real.interfaces().fixed()
 }
 
 /// The address that the agent has picked before, if it is a member of a cluster.
@@ -64,49 +82,17 @@ pub(crate) fn store(dir: &DataDir, ip: IpAddr) -> Result<(), DataDirError> {
     dir.store(RECORD, own)
 }
 
-pub(crate) fn machine(config: &Config, sources: &Sources) -> Machine {
-    let mut addresses = local_addresses();
+pub(crate) fn machine(config: &Config, sources: &Sources, interfaces: &Interfaces) -> Machine {
+    let mut addresses = interfaces.fixed();
     // 0.0.0.0 stands for both families.
     addresses.retain(|own| config.bind_addr.is_ipv4() || own.ip.is_ipv6());
     let is_fixed = |ip: &IpAddr| addresses.iter().any(|own| own.ip == *ip);
     Machine {
         only_private: Some(config.advertise_addr).filter(is_fixed),
         addresses,
-        doubtful: interfaces().doubtful(),
+        doubtful: interfaces.doubtful(),
         kept: kept(config),
         has_join_sources: sources.configured().next().is_some(),
-    }
-}
-
-/// Why no address can be chosen yet.
-pub(crate) struct Undecided {
-    pub(crate) why: String,
-    pub(crate) was_throttled: bool,
-}
-
-/// The pauses between two attempts to choose. They follow the budget of a client's other lookups.
-pub(crate) struct Pace {
-    backoff: ExponentialBackoff,
-    is_client: bool,
-    throttled: usize,
-}
-
-impl Pace {
-    pub(crate) fn new(first: Duration, longest: Duration, mode: Mode) -> Self {
-        Self {
-            backoff: ExponentialBackoff::new(first, longest),
-            is_client: mode != Mode::Server,
-            throttled: 0,
-        }
-    }
-
-    pub(crate) fn pause_after(&mut self, attempt: &Undecided) -> Duration {
-        self.throttled += usize::from(self.is_client && attempt.was_throttled);
-        let pause = self
-            .backoff
-            .next_pause()
-            .mul_f64(rand::random_range(0.5..1.0));
-        pause.max(throttled_delay(self.throttled).mul_f64(rand::random_range(0.5..1.5)))
     }
 }
 
@@ -115,7 +101,8 @@ pub(crate) async fn choose(
     machine: &Machine,
     sources: &Sources,
     lookup: &Lookup,
-) -> Result<Choice, Undecided> {
+    cards: &dyn Cards,
+) -> Result<Choice, String> {
     if let Some(choice) = machine.choose_without_lookup() {
         return Ok(choice);
     }
@@ -128,56 +115,14 @@ pub(crate) async fn choose(
         .iter()
         .flatten()
         .flat_map(|answer| &answer.addresses);
-    machine.choose(&with_routes(listed)).map_err(|why| {
-        let failed = answers.iter().find_map(|answer| answer.as_ref().err());
-        Undecided {
-            why: failed.map_or_else(
-                || why.clone(),
-                |error| format!("a lookup failed: {}. So the agent {why}", error.reason),
-            ),
-            was_throttled: answers.iter().any(|answer| match answer {
-                Ok(listed) => listed.was_throttled,
-                Err(error) => error.kind == Kind::Throttled,
-            }),
-        }
-    })
-}
-
-fn with_routes<'a>(listed: impl Iterator<Item = &'a SocketAddr>) -> Vec<JoinAddress> {
     let with_route = |(at, to): (usize, &SocketAddr)| JoinAddress {
         ip: to.ip(),
-        from: (at < ROUTES_MAX).then(|| route_start(*to)).flatten(),
+        from: (at < ROUTES_MAX).then(|| cards.route_start(*to)).flatten(),
     };
-    listed.enumerate().map(with_route).collect()
-}
-
-/// Connecting a UDP socket makes the kernel choose a route, and sends nothing.
-fn route_start(to: SocketAddr) -> Option<IpAddr> {
-    let any: IpAddr = match to {
-        SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-    };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect(to).ok()?;
-    Some(socket.local_addr().ok()?.ip())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn throttled_client_waits_for_minutes_but_a_server_or_an_answered_client_does_not() {
-        let (first, longest) = (Duration::from_secs(1), Duration::from_secs(30));
-        for (mode, was_throttled, is_slow) in [
-            (Mode::Client, true, true),
-            (Mode::Client, false, false),
-            (Mode::Server, true, false),
-        ] {
-            let (mut pace, why) = (Pace::new(first, longest, mode), String::new());
-            let attempt = Undecided { why, was_throttled };
-            let pauses = [(); 3].map(|()| pace.pause_after(&attempt));
-            assert_eq!(pauses[2] >= Duration::from_secs(160), is_slow, "{pauses:?}");
-        }
-    }
+    let listed: Vec<_> = listed.enumerate().map(with_route).collect();
+    let failed = answers.iter().find_map(|answer| answer.as_ref().err());
+    machine.choose(&listed).map_err(|why| match failed {
+        Some(error) => format!("a lookup failed: {}. So the agent {why}", error.reason),
+        None => why,
+    })
 }

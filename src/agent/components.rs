@@ -11,6 +11,7 @@ use quorate_base::log::{info, warn};
 use quorate_base::tls::Tls;
 use quorate_base::types::{Address, Reason, Warning, WarningCode, join_with};
 use quorate_config::{ApiPlace, Config, JoinSource};
+use quorate_directory::Directory;
 use quorate_gossip::Gossip;
 use quorate_raft::Raft;
 use quorate_raft::view::RaftView;
@@ -48,6 +49,7 @@ pub(crate) struct Components {
     pub(crate) server: Option<ServerComponents>,
     /// On a client it stays empty.
     pub(crate) raft_view: watch::Receiver<RaftView>,
+    pub(crate) directory: Directory,
     pub(crate) lookup: Lookup,
     /// What the join sources have listed.
     pub(crate) evidence: watch::Receiver<Evidence>,

@@ -42,9 +42,11 @@ mod warnings;
 mod watches;
 mod why;
 
+pub use address::Cards;
 pub use error::{AgentError, End};
 pub use lifecycle::internals::Internals;
-pub use lifecycle::run::{await_address, await_interfaces, report_failed_start, run};
+pub use lifecycle::run::{await_address, await_interfaces, pick_address, report_failed_start, run};
+pub use lifecycle::start::boxed as start;
 pub use lifecycle::{Agent, testing};
 pub use listeners::http::ADMIN_SOCKET;
 pub use membership::cluster_id::is_member;

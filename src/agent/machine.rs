@@ -6,13 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use quorate_autojoin::cloud::{
-    META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE, ROUND_PAUSE,
+    META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE,
 };
 use quorate_base::types::Locality;
 use quorate_config::CloudConfig;
 use quorate_providers::{MachineId, Place};
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep_until};
 
 /// Where this agent runs, from its cloud and its settings.
 #[derive(Debug)]
@@ -59,8 +57,6 @@ impl Location {
 pub(crate) struct OwnMachine {
     pub(crate) location: ArcSwap<Location>,
     pub(crate) is_ending: AtomicBool,
-    /// When the cloud may next be asked about machines.
-    next_call: Mutex<Instant>,
 }
 
 impl OwnMachine {
@@ -68,7 +64,6 @@ impl OwnMachine {
         Self {
             location: ArcSwap::from_pointee(Location::new(config, "", Place::default())),
             is_ending: AtomicBool::new(false),
-            next_call: Mutex::new(Instant::now()),
         }
     }
 
@@ -79,13 +74,6 @@ impl OwnMachine {
     /// Its id is empty while it is unknown.
     pub(crate) fn id(&self) -> MachineId {
         self.location().place.machine.clone()
-    }
-
-    /// Waits for this agent's next turn to ask the cloud about machines. All its tasks share the turns.
-    pub(crate) async fn take_turn(&self) {
-        let mut next_call = self.next_call.lock().await;
-        sleep_until(*next_call).await;
-        *next_call = Instant::now() + ROUND_PAUSE;
     }
 
     /// Whether the machine ends soon, so that the agent should leave even if it is told to stop.

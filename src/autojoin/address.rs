@@ -79,14 +79,14 @@ impl LocalAddress {
 }
 
 /// An address with its prefix length, as it is assigned to an interface.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assigned {
     pub interface: String,
     pub net: IpNet,
 }
 
 /// The addresses of a machine, in the kernel's order: an interface's primary IPv4 address comes first.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Interfaces(pub Vec<Assigned>);
 
 impl Interfaces {

@@ -9,7 +9,8 @@ use quorate_base::types::chain;
 use quorate_config::{
     self as config, Config, ConfigError, ConfigErrors, LogLevel, Mode, ProofKind, Unchecked,
 };
-use quorate_providers::Query;
+use quorate_directory::Directory;
+use quorate_providers::{Io, Query};
 use tracing::warn;
 
 use super::{Failure, World};
@@ -55,7 +56,9 @@ async fn load_and_run(
     let log_level = telemetry::init(level(config.log_level), format, outputs)
         .map_err(|error| Failure::new(format!("==> {error}")))?;
     raise_descriptor_limit();
-    let has_address = Box::pin(await_address(&mut config)).await;
+    // It outlasts restarts within the process, so that those keep the pace of the calls.
+    let directory = Directory::new(Io::real());
+    let has_address = Box::pin(await_address(&mut config, &directory)).await;
     if !has_address.map_err(|error| Failure::new(format!("==> {}", chain(&error))))? {
         return Ok(1);
     }
@@ -78,7 +81,7 @@ async fn load_and_run(
         set_log_level: Box::new(move |to| log_level.set(level(to))),
     };
     let mode = config.mode;
-    let agent = Box::pin(quorate_agent::run(config, reload));
+    let agent = Box::pin(quorate_agent::run(config, directory, reload));
     let ended = if mode == Mode::Server {
         agent.await
     } else {

@@ -131,7 +131,10 @@ impl Issuer {
                 .token_group(group)
                 .ok_or_else(|| refuse(&refusal))?;
             let turn = inventory
-                .ask(Reader::Joiner(candidate.address, request.node_id), &self.io)
+                .ask(
+                    Reader::Joiner(candidate.address, request.node_id),
+                    &self.directory,
+                )
                 .await;
             lists.insert(group.clone(), turn.listing.clone().unwrap_or_default().list);
             turns.insert(group.clone(), turn);

@@ -9,10 +9,9 @@ use std::sync::Arc;
 
 use quorate_base::types::NodeName;
 use quorate_config::TokenRule;
+use quorate_directory::{MachineList, RunningMachine, Verdict};
 use quorate_state::enrolment::{Basis, Digest, Enrolment, GroupMember, Method, Record};
 use serde::{Deserialize, Serialize};
-
-use super::machine_list::{MachineList, RunningMachine};
 
 /// How many records of long-absent nodes a group keeps, unless a list shows that their machines are gone.
 pub(super) const ABSENT_MAX: usize = 1_000;
@@ -284,13 +283,13 @@ impl Situation<'_> {
 
     /// Rule 6: the records to delete, among those of a group's long-absent nodes, oldest first.
     pub(super) fn expired<'r>(&self, group: &str, absent: &[&'r Record]) -> Vec<&'r Record> {
-        let list = self.lists.get(group).filter(|list| list.is_complete);
+        let list = self.lists.get(group);
         let is_gone = |record: &&Record| {
             let member = GroupMember::of(record).filter(|member| member.machine.is_some());
             self.rule(group).is_none()
                 || list
                     .zip(member)
-                    .is_some_and(|(list, member)| !list.has(&member))
+                    .is_some_and(|(list, member)| list.verdict(&member).is_gone())
         };
         let (mut gone, others): (Vec<_>, Vec<_>) = absent.iter().copied().partition(is_gone);
         gone.extend(others.iter().take(others.len().saturating_sub(ABSENT_MAX)));
@@ -444,7 +443,7 @@ impl Situation<'_> {
                 group,
                 machine: running.machine.id.clone(),
             }),
-            None if list.is_complete => Ok(list.has(&owner)),
+            None if list.is_complete => Ok(list.verdict(&owner) == Verdict::Stopped),
             None => Err(Refusal::NoList(group)),
         }
     }

@@ -1,5 +1,4 @@
-//! Reads the list of a rule's `machines` on demand. All who ask share one lookup, and a pause follows
-//! each, so the calls to the provider grow neither with the fleet nor during an outage.
+//! Gets the list of a rule's `machines` from the directory, for a reader that may have to come back for it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,22 +10,14 @@ use quorate_base::acl::Secret;
 use quorate_base::host::{lock, run_blocking};
 use quorate_base::types::{NodeId, Warning, chain};
 use quorate_config::{JoinSource, TokenRule};
+use quorate_directory::{Directory, MachineList};
 use quorate_providers::internal::plugins;
-use quorate_providers::{Cost, Io, Query, ResolveError, Retry};
-use tokio::time::{Instant, sleep_until, timeout};
+use quorate_providers::{Query, ResolveError};
+use tokio::time::Instant;
 
-use super::listing::read_list;
-use super::machine_list::MachineList;
-
-/// The pause for each page of a list. That makes 900 calls an hour, a quarter of Hetzner's quota. A
-/// caller waits this long for the next lookup, and is otherwise told when to come back.
-const PAUSE: Duration = Duration::from_secs(4);
-/// The number of machines on a page, as in Hetzner.
-const PAGE: usize = 50;
-/// After failed lookups, the pause doubles up to this.
-const BACKOFF_MAX: Duration = Duration::from_secs(32);
-/// How long after its pause a list still serves those who asked for it. A client may come back
-/// only after its own backoff.
+/// When a reader should come back if its rule has no valid query.
+const INVALID_PAUSE: Duration = Duration::from_secs(4);
+/// How late a reader may come back and keep its place. A client may come only after its own backoff.
 const KEPT: Duration = Duration::from_mins(1);
 /// Maximum number of callers that are remembered: twice the largest supported cluster.
 const WAITING_MAX: usize = 20_000;
@@ -67,91 +58,69 @@ pub(super) struct Inventory {
     provider_dir: Option<PathBuf>,
     /// Why the plug-in that the rule names could not be loaded.
     pub(super) plugin_fault: Mutex<Option<Warning>>,
-    /// When each reader first asked. An older list may name an earlier holder of its address.
-    waiting: Mutex<BTreeMap<Reader, Instant>>,
-    /// Locked during a lookup.
-    last: tokio::sync::Mutex<LastLookup>,
+    waiting: Mutex<BTreeMap<Reader, Waiting>>,
 }
 
 #[derive(Debug)]
-struct LastLookup {
-    began: Instant,
-    listing: Option<Listing>,
-    pause: Duration,
-    next: Instant,
+struct Waiting {
+    since: Instant,
+    until: Instant,
 }
 
 impl Inventory {
     pub(super) fn new(rule: TokenRule, provider_dir: Option<PathBuf>) -> Self {
-        let last = LastLookup {
-            began: Instant::now(),
-            listing: None,
-            pause: PAUSE,
-            next: Instant::now(),
-        };
         Self {
             rule,
             provider_dir,
             plugin_fault: Mutex::default(),
             waiting: Mutex::default(),
-            last: last.into(),
         }
     }
 
     /// Returns a list that was begun after `reader` first asked for it.
-    pub(super) async fn ask(&self, reader: Reader, io: &Io) -> Turn {
-        let asked = self.first_asked(reader);
-        let Ok(mut last) = timeout(PAUSE * 2, self.last.lock()).await else {
-            return Turn {
-                listing: None,
-                next_in: PAUSE,
-            };
-        };
-        if !last.serves(asked) && last.next <= Instant::now() + PAUSE {
-            sleep_until(last.next).await;
-            lock(&self.waiting).retain(|_, since| *since + KEPT > last.began);
-            Box::pin(self.look_up(&mut last, io)).await;
-        }
-        let is_served = last.serves(asked);
-        if is_served {
-            lock(&self.waiting).remove(&reader);
-        }
-        let listing = last.listing.clone();
-        Turn {
-            listing: listing.filter(|listing| is_served || listing.has_failed()),
-            next_in: last.next.saturating_duration_since(Instant::now()),
-        }
-    }
-
-    fn first_asked(&self, reader: Reader) -> Instant {
-        let mut waiting = lock(&self.waiting);
-        if waiting.len() > WAITING_MAX {
-            waiting.clear();
-        }
-        *waiting.entry(reader).or_insert_with(Instant::now)
-    }
-
-    async fn look_up(&self, last: &mut LastLookup, io: &Io) {
-        let began = Instant::now();
-        // The pause must also follow a lookup that is cancelled with its enrolment.
-        last.next = began + last.pause;
-        let mut listing = Listing::default();
-        match self.query() {
-            Ok(query) => {
-                let (found, error) = read_list(&query, io).await;
-                // Some providers need a call for each machine, which shows only in the time.
-                last.pause =
-                    pause(&query, &found, error.as_ref(), last.pause).max(began.elapsed() * 2);
-                listing = Listing {
-                    list: found.into(),
-                    trouble: error.as_ref().map(trouble),
+    pub(super) async fn ask(&self, reader: Reader, directory: &Directory) -> Turn {
+        let query = match self.query() {
+            Ok(query) => query,
+            Err(trouble) => {
+                let (list, trouble) = (Arc::default(), Some(trouble));
+                return Turn {
+                    listing: Some(Listing { list, trouble }),
+                    next_in: INVALID_PAUSE,
                 };
             }
-            Err(trouble) => listing.trouble = Some(trouble),
+        };
+        let waiting = lock(&self.waiting).remove(&reader);
+        let waiting = waiting.filter(|waiting| Instant::now() < waiting.until);
+        let since = waiting.map_or_else(Instant::now, |waiting| waiting.since);
+        let turn = Box::pin(directory.list_since(&query, since)).await;
+        if !turn.is_fresh {
+            let mut waiting = lock(&self.waiting);
+            if waiting.len() > WAITING_MAX {
+                waiting.clear();
+            }
+            let until = Instant::now() + turn.next_in + KEPT;
+            waiting.insert(reader, Waiting { since, until });
         }
-        last.listing = Some(listing);
-        last.began = began;
-        last.next = Instant::now() + last.pause;
+        let mut listing = None;
+        if let Some(last) = turn.last {
+            let (list, trouble) = (last.machines().await, last.error().map(trouble));
+            // A failure is worth reporting even if it is older.
+            let has_failed = trouble.is_some() && list.machines.is_empty();
+            listing = (turn.is_fresh || has_failed).then_some(Listing { list, trouble });
+        }
+        Turn {
+            listing,
+            next_in: turn.next_in,
+        }
+    }
+
+    /// How many machines the provider lists now.
+    pub(super) async fn count(&self, directory: &Directory) -> Result<usize, Warning> {
+        let list = Box::pin(directory.new_list(&self.query()?)).await;
+        match list.error() {
+            Some(error) => Err(trouble(error)),
+            None => Ok(list.machines().await.machines.len()),
+        }
     }
 
     fn query(&self) -> Result<Query, Warning> {
@@ -189,81 +158,8 @@ impl Inventory {
     }
 }
 
-impl Listing {
-    /// Whether no part of the list could be read.
-    fn has_failed(&self) -> bool {
-        self.trouble.is_some() && self.list.machines.is_empty()
-    }
-}
-
-impl LastLookup {
-    fn serves(&self, asked: Instant) -> bool {
-        self.listing.is_some() && asked <= self.began && Instant::now() < self.next + KEPT
-    }
-}
-
 /// The provider's error, with its own remedy if it has one.
 fn trouble(error: &ResolveError) -> Warning {
     let own = error.remedy().map(|own| format!("On the servers: {own} "));
     Warning::new(chain(error), own.unwrap_or_default() + REMEDY)
-}
-
-fn pause(
-    query: &Query,
-    list: &MachineList,
-    error: Option<&ResolveError>,
-    before: Duration,
-) -> Duration {
-    let is_free = matches!(
-        quorate_providers::internal::cost(query),
-        Cost::Nothing | Cost::Names
-    );
-    let usual = match list.machines.len() {
-        _ if is_free => PAUSE,
-        0 if error.is_some() => (before * 2).min(BACKOFF_MAX),
-        count => PAUSE * u32::try_from(count.div_ceil(PAGE).max(1)).unwrap_or(u32::MAX),
-    };
-    let asked = match error.map(ResolveError::retry) {
-        Some(Retry::After(asked)) => asked,
-        _ => Duration::ZERO,
-    };
-    let least = quorate_providers::pace(query).interval;
-    usual.max(asked).max(least)
-}
-
-#[cfg(test)]
-mod tests {
-    use futures_util::future::join_all;
-    use quorate_config::JoinRule;
-    use quorate_providers::internal::FakeFiles;
-    use serde_json::json;
-
-    use super::*;
-
-    async fn ask(inventory: &Inventory, number: u8, file: &str) -> Arc<MachineList> {
-        let io = Io::real().with_files(FakeFiles::default().with("/list", file));
-        let reader = Reader::Joiner([192, 0, 2, 1].into(), NodeId::new(number.into()));
-        inventory.ask(reader, &io).await.listing.unwrap().list
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn later_callers_share_one_new_list_after_the_pause() {
-        let digest = format!("sha256:{:064}", 0);
-        let rule =
-            json!({"group": "web", "token_digest": digest, "machines": "provider=file path=/list"});
-        let rule = JoinRule::parse(rule).unwrap();
-        let inventory = Inventory::new(rule.of_token().unwrap().clone(), None);
-        let began = Instant::now();
-        assert!(
-            ask(&inventory, 1, "192.0.2.1")
-                .await
-                .machines
-                .contains_key("192.0.2.1")
-        );
-        tokio::time::advance(PAUSE / 4).await;
-        let lists = join_all((1..100).map(|number| ask(&inventory, number, "192.0.2.2"))).await;
-        assert!(lists.iter().all(|list| Arc::ptr_eq(list, &lists[0])));
-        assert!(!lists[0].machines.contains_key("192.0.2.1"));
-        assert_eq!(began.elapsed().as_secs(), PAUSE.as_secs());
-    }
 }

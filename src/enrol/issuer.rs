@@ -17,8 +17,8 @@ use quorate_base::tls::{self, Channel, NodeCertificate, Tls};
 use quorate_base::types::{
     Announcement, ClusterId, ErrorKind, MemberStatus, NodeName, RaftId, Warning,
 };
+use quorate_directory::Directory;
 use quorate_gossip::Gossip;
-use quorate_providers::Io;
 use quorate_raft::{Freshness, Raft};
 use quorate_state::enrolment::{Change, Contact, GroupMember, Method, NodeCa};
 use quorate_state::{Applied, Command, EnrolmentCommand};
@@ -96,7 +96,7 @@ pub struct Issuer {
     pub(super) gossip: Gossip,
     pub(super) clock: Arc<Clock>,
     pub tls: Tls,
-    pub(super) io: Io,
+    pub(super) directory: Directory,
     connections: Semaphore,
     next_turn: Mutex<Instant>,
     /// Held while links between CAs are added, so that concurrent enrolments add each once.
@@ -164,7 +164,7 @@ impl Issuer {
     /// Creates the issuer. If the settings admit nodes, `tls` accepts them from now on.
     pub fn new(
         policy: Policy,
-        io: Io,
+        directory: Directory,
         raft: Raft,
         gossip: Gossip,
         clock: Arc<Clock>,
@@ -173,7 +173,7 @@ impl Issuer {
     ) -> Result<Arc<Self>, tls::TlsError> {
         let issuer = Arc::new(Self {
             policy: Policies::new(policy, raft.clone()),
-            io,
+            directory,
             predecessors,
             raft,
             gossip,

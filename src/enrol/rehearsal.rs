@@ -6,11 +6,11 @@ use quorate_base::host::Stream;
 use quorate_base::tls::Fault;
 use quorate_base::types::Warning;
 use quorate_config::{Platform, ProofKind};
+use quorate_directory::Directory;
 use quorate_providers::Io;
 use quorate_providers::internal::{AwsSource, aws_region};
 
 use super::exchange::{NO_IDENTITY, NO_TOKEN};
-use super::inventory::Reader;
 use super::message::Proof;
 use super::{AgentToken, Client, JoinFailure, Rules, remedy};
 
@@ -63,7 +63,7 @@ impl Client {
 
 impl Rules {
     /// Reads the list of each rule with `machines`, and says what each group admits.
-    pub async fn read_lists(&self, io: &Io) -> Result<Vec<String>, Warning> {
+    pub async fn read_lists(&self, directory: &Directory) -> Result<Vec<String>, Warning> {
         let mut lines = Vec::new();
         for group in &self.token_groups {
             let name = &group.rule.group;
@@ -71,16 +71,8 @@ impl Rules {
                 lines.push(format!("the group {name} needs no lookup"));
                 continue;
             }
-            let listing = group
-                .ask(Reader::Review, io)
-                .await
-                .listing
-                .unwrap_or_default();
-            listing.trouble.map_or(Ok(()), Err)?;
-            lines.push(format!(
-                "machines listed for the group {name}: {}",
-                listing.list.machines.len()
-            ));
+            let count = group.count(directory).await?;
+            lines.push(format!("machines listed for the group {name}: {count}"));
         }
         Ok(lines)
     }

@@ -216,7 +216,7 @@ impl Issuer {
 
     async fn next_list(&self, inventory: &Inventory) -> Listing {
         loop {
-            let turn = inventory.ask(Reader::Review, &self.io).await;
+            let turn = inventory.ask(Reader::Review, &self.directory).await;
             match turn.listing {
                 Some(listing) => return listing,
                 None => sleep(turn.next_in.max(TICK)).await,
@@ -357,7 +357,10 @@ impl Issuer {
             .rules
             .token_group(group)
             .filter(|it| it.rule.machines.is_some())?;
-        inventory.ask(Reader::Removal, &self.io).await.listing
+        inventory
+            .ask(Reader::Removal, &self.directory)
+            .await
+            .listing
     }
 
     /// When a node last met the rule of its group in a review, and what any review has found against it.

@@ -21,8 +21,8 @@ pub(crate) use instance::is_reachable;
 pub use instance::{Address, AddressKind, Instance, Seen};
 pub use notes::Notes;
 pub use starting::Starting;
+pub use state::Phase;
 pub(crate) use state::{NOT_READY, States};
-pub use state::{Phase, Presence};
 
 use crate::ResolveError;
 

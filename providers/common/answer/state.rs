@@ -1,4 +1,4 @@
-//! Decides from a machine's state whether the machine may be running, is about to, or is gone.
+//! Translates a vendor's word for the state of a machine into the same terms for all providers.
 //!
 //! This module does no I/O, and knows no vendor's words: each provider has its own [`States`]. An
 //! answer that omits a running server looks complete, and the other servers could then bootstrap
@@ -66,20 +66,6 @@ impl States {
     }
 }
 
-/// What an answer says about one machine, in the same terms for all providers.
-///
-/// This is for Quorate's agent. It is not promised, and may change in any release.
-#[doc(hidden)]
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Presence {
-    /// It matches the query, and may be running, starting or rebooting.
-    Running,
-    /// It matches the query, and may run later.
-    Stopped,
-    /// It will never run again, or the query does not ask for it.
-    Gone,
-}
-
 impl Instance {
     /// Records the vendor's word for the state, and what it means.
     pub(crate) fn with_state(mut self, state: String, states: &States) -> Self {
@@ -97,24 +83,12 @@ impl Instance {
         self.with_state(state, states)
     }
 
-    /// See [`Presence`].
+    /// Whether the query asks for this machine, whatever its state is.
+    ///
+    /// This is for Quorate's agent. It is not promised, and may change in any release.
     #[doc(hidden)]
-    pub fn presence(&self) -> Presence {
-        match (&self.dropped, self.phase) {
-            (None, Phase::Stopped) => Presence::Stopped,
-            (None, _) => Presence::Running,
-            _ if !self.is_dropped_for_state() => Presence::Gone,
-            (_, Phase::Ended) => Presence::Gone,
-            (_, Phase::Starting) => Presence::Running,
-            (_, Phase::MayRun | Phase::Stopped) => Presence::Stopped,
-        }
-    }
-
-    /// A phrase such as `is stopped`, if the machine does not run but can be started again.
-    #[doc(hidden)]
-    pub fn why_stopped(&self) -> Option<String> {
-        let state = self.state.as_deref()?;
-        (self.presence() == Presence::Stopped).then(|| format!("is {state}"))
+    pub fn matches_query(&self) -> bool {
+        self.dropped.is_none() || self.is_dropped_for_state()
     }
 
     /// Any other reason, such as a missing tag, means that the query does not ask for the machine.
@@ -126,45 +100,4 @@ impl Instance {
 
 fn is_among(words: &[&str], state: &str) -> bool {
     words.iter().any(|word| word.eq_ignore_ascii_case(state))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const STATES: States = States {
-        running: &["on"],
-        starting: &["booting"],
-        stopped: &["off"],
-        ended: &["destroyed"],
-    };
-
-    #[test]
-    fn final_state_and_a_missing_tag_count_as_gone() {
-        for (state, dropped, presence) in [
-            ("on", None, Presence::Running),
-            ("booting", None, Presence::Running),
-            ("off", None, Presence::Stopped),
-            ("on", Some(NOT_READY), Presence::Stopped),
-            ("destroyed", None, Presence::Gone),
-            ("on", Some("lacks the tag"), Presence::Gone),
-            ("off", Some("is a template"), Presence::Gone),
-        ] {
-            let instance = Instance {
-                dropped: dropped.map(str::to_owned),
-                ..Instance::default()
-            };
-            let instance = instance.kept_if_running(state.to_owned(), &STATES);
-            assert_eq!(instance.presence(), presence, "{state} {dropped:?}");
-        }
-    }
-
-    #[test]
-    fn unlisted_word_is_never_gone() {
-        let unlisted = || "hibernating".to_owned();
-        let left_out = Instance::default().kept_if_running(unlisted(), &STATES);
-        assert_eq!(left_out.why_stopped().as_deref(), Some("is hibernating"));
-        let asked_for = Instance::default().with_state(unlisted(), &STATES);
-        assert_eq!(asked_for.presence(), Presence::Running);
-    }
 }

@@ -138,7 +138,7 @@ async fn stopped_machines_are_dropped_unless_they_are_asked_for() {
         let (instance, _) = &answer.seen[0];
         assert_eq!(instance.id.as_deref(), Some("9"));
         assert_eq!(instance.dropped.as_deref(), wanted);
-        assert_eq!(instance.presence(), crate::Presence::Stopped);
+        assert_eq!(instance.phase, crate::Phase::Stopped);
         assert!(answer.contacts.is_empty() && answer.gaps.is_empty());
         rack.io = rack.io.with_stopped_machines();
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::common::answer::States;
-use crate::{Answer, Fate, Instance, Notes, Presence};
+use crate::{Answer, Fate, Instance, Notes, Phase};
 
 /// What the agent does about a machine that matches the query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,18 +17,20 @@ pub(crate) enum Treated {
 }
 
 fn treatment(instance: Instance) -> Treated {
-    let (is_kept, presence) = (instance.dropped.is_none(), instance.presence());
+    assert!(instance.matches_query(), "{instance:?}");
+    let (is_kept, phase) = (instance.dropped.is_none(), instance.phase);
     let answer = Answer {
         seen: vec![(instance, Fate::Kept(Vec::new()))],
         ..Answer::default()
     };
     let is_starting = !answer.starting(&Notes::default()).is_empty();
-    match presence {
-        Presence::Gone => Treated::Gone,
-        Presence::Stopped => Treated::Stopped,
-        Presence::Running if !is_kept && is_starting => Treated::Starting,
-        Presence::Running if is_starting => Treated::JoinedAndStarting,
-        Presence::Running => Treated::Joined,
+    match phase {
+        Phase::Ended if !is_kept => Treated::Gone,
+        Phase::Stopped => Treated::Stopped,
+        _ if is_kept && is_starting => Treated::JoinedAndStarting,
+        _ if is_kept => Treated::Joined,
+        Phase::Starting if is_starting => Treated::Starting,
+        _ => Treated::Stopped,
     }
 }
 

@@ -9,23 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use quorate_autojoin::cloud::{
-    Inquiry, META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE, Report,
-};
+use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE};
 use quorate_base::host::every;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{
     Health, MemberStatus, NOT_A_MEMBER, NodeId, Warning, WarningCode, duration,
 };
-use quorate_enrol::MachineList;
+use quorate_directory::{Finding, Inquiry, Verdict};
 use quorate_gossip::Roster;
-use quorate_providers::{MachineAnswer, MachineId, MachineState, OwnCloud};
+use quorate_providers::{MachineId, OwnCloud};
 use quorate_raft::{Freshness, Raft};
 use quorate_state::enrolment::GroupMember;
 use quorate_state::{Command, SERF_HEALTH, State};
 use tokio::time::Instant;
 
-use super::{Components, asked_pause, trouble};
+use super::{Components, trouble};
 
 const TICK: Duration = Duration::from_secs(1);
 /// How many members are pinged and removed at the same time.
@@ -191,7 +189,14 @@ impl Sweeper<'_> {
             if due.iter().any(|node| members.contains_key(node))
                 && let Some(listing) = local.issuer().list_group(&group).await
             {
-                gone.extend(self.judge_by_list(&listing.list, members));
+                for (node, member) in members {
+                    let (now, verdict) = (self.began.elapsed(), listing.list.verdict(&member));
+                    gone.extend(
+                        self.inquiry
+                            .is_gone_after(now, node, verdict)
+                            .then_some(node),
+                    );
+                }
                 self.unread.remove(&group);
                 self.unread.extend(listing.trouble.map(|why| (group, why)));
             }
@@ -210,53 +215,28 @@ impl Sweeper<'_> {
         gone
     }
 
-    fn judge_by_list(
-        &mut self,
-        list: &MachineList,
-        members: BTreeMap<NodeId, GroupMember>,
-    ) -> Vec<NodeId> {
-        let now = self.began.elapsed();
-        let gone = members.into_iter().filter(|(node, member)| {
-            let report = if !list.is_complete {
-                Report::Unknown
-            } else if list.has(member) {
-                Report::Exists
-            } else {
-                Report::Gone {
-                    lag: Duration::ZERO,
-                }
-            };
-            self.inquiry.is_gone_after(now, *node, report)
-        });
-        gone.map(|(node, _)| node).collect()
-    }
-
     /// Runs a round if one is due, and returns the members whose machines are gone.
     async fn ask(&mut self, cloud: &OwnCloud) -> Vec<NodeId> {
+        let directory = &self.components.directory;
+        if !directory.may_ask_by_id() {
+            return Vec::new();
+        }
         let (state, own) = (self.raft.shared_state(), self.components.machine.id());
         let due = self.inquiry.due(self.began.elapsed()).into_iter();
         let claims = due.filter_map(|node| Some((node, claim(&state, node, cloud.name(), &own)?)));
-        let (nodes, mut machines): (Vec<_>, Vec<_>) = claims
+        let (nodes, machines): (Vec<_>, Vec<_>) = claims
             .take(cloud.machines().batch_max().saturating_sub(1))
             .unzip();
         if nodes.is_empty() || own.id.is_empty() {
             return Vec::new();
         }
-        // The answer about this running machine shows whether the cloud's answers can be trusted.
-        machines.insert(0, own.clone());
-        self.components.machine.take_turn().await;
-        let answers = cloud.states(&own, &machines).await;
-        let (now, warnings) = (self.began.elapsed(), &self.components.why.warnings);
-        self.inquiry
-            .end_round(now, answers.as_ref().err().map(asked_pause));
-        match answers.as_deref() {
-            Ok([own, answers @ ..]) => self.judge(own, nodes.into_iter().zip(answers)),
-            Ok([]) => Vec::new(),
+        match directory.verdicts(cloud, &own, &machines).await {
+            Ok(findings) => self.judge(nodes.into_iter().zip(findings)),
             Err(error) => {
                 let what = "the cloud cannot be asked about failed members";
-                warnings.set(
+                self.components.warn(
                     WarningCode::CloudLookupFailed,
-                    Some(trouble(what, error, EFFECT)),
+                    Some(trouble(what, &error, EFFECT)),
                 );
                 self.doubted = None;
                 Vec::new()
@@ -265,27 +245,24 @@ impl Sweeper<'_> {
     }
 
     /// Takes the answers of a round, and returns the members whose machines are gone.
-    fn judge<'a>(
-        &mut self,
-        own: &MachineAnswer,
-        answers: impl Iterator<Item = (NodeId, &'a MachineAnswer)>,
-    ) -> Vec<NodeId> {
+    fn judge(&mut self, findings: impl Iterator<Item = (NodeId, Finding)>) -> Vec<NodeId> {
         let (now, mut gone, mut unknown) = (self.began.elapsed(), Vec::new(), None);
-        for (node, answer) in answers {
-            let report = report(answer, own);
+        for (node, Finding { verdict, error }) in findings {
             gone.extend(
                 self.inquiry
-                    .is_gone_after(now, node, report)
+                    .is_gone_after(now, node, verdict)
                     .then_some(node),
             );
-            self.doubted.take_if(|it| *it == node);
-            if answer.is_err() && listed_member(&self.raft.shared_state(), node).is_some() {
-                self.beyond_cloud.insert(node);
+            self.doubted.take_if(|doubted| *doubted == node);
+            if verdict != Verdict::Unknown {
                 continue;
             }
-            // A node that is no member goes by itself when its sessions end.
-            let needs_operator = report == Report::Unknown && self.components.gossip.knows(node);
-            unknown = unknown.or_else(|| needs_operator.then_some((node, answer)));
+            if error.is_some() && listed_member(&self.raft.shared_state(), node).is_some() {
+                self.beyond_cloud.insert(node);
+            } else if unknown.is_none() && self.components.gossip.knows(node) {
+                // A node that is no member goes by itself when its sessions end.
+                unknown = Some((node, error));
+            }
         }
         if self
             .inquiry
@@ -294,17 +271,17 @@ impl Sweeper<'_> {
         {
             return gone;
         }
-        self.doubted = unknown.map(|it| it.0);
-        let warning = unknown.map(|(node, answer)| {
+        self.doubted = unknown.as_ref().map(|(node, _)| *node);
+        let warning = unknown.map(|(node, error)| {
             let name = self
                 .raft
                 .shared_state()
                 .name_of_node(node)
                 .unwrap_or_default();
             let what = format!("it is unknown whether the machine of {name} still exists");
-            match answer.as_ref().and(own.as_ref()) {
-                Err(error) => trouble(&what, error, EFFECT),
-                Ok(_) => Warning::new(
+            match error {
+                Some(error) => trouble(&what, &error, EFFECT),
+                None => Warning::new(
                     format!("{what}: the cloud also denies this server's own machine"),
                     format!(
                         "Check that this server's credentials are for its own account. {EFFECT}"
@@ -397,19 +374,6 @@ fn full_scope(cloud: &str, scope: &str, own_scope: &str) -> String {
     match own_scope.rsplit('/').nth(2) {
         Some(cluster) if lacks_cluster => format!("{cluster}/{scope}"),
         _ => scope.to_owned(),
-    }
-}
-
-/// What an answer means, given the answer about this server's `own` machine in the same round.
-pub(crate) fn report(answer: &MachineAnswer, own: &MachineAnswer) -> Report {
-    match (answer, own) {
-        (Ok(MachineState::Exists), _) => Report::Exists,
-        (_, Ok(MachineState::Terminated)) => Report::Unknown,
-        (Ok(MachineState::Terminated), _) => Report::Gone {
-            lag: Duration::ZERO,
-        },
-        (Ok(MachineState::Absent { lag }), Ok(MachineState::Exists)) => Report::Gone { lag: *lag },
-        _ => Report::Unknown,
     }
 }
 

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use quorate_base::types::{ExponentialBackoff, Warning, WarningCode};
 use quorate_config::JoinSource;
-use quorate_enrol::{Joiner, read_list};
-use quorate_providers::{Io, Place, Query};
+use quorate_directory::{Asker, Directory};
+use quorate_enrol::Joiner;
+use quorate_providers::{Place, Query};
 use quorate_state::enrolment::ListedMachine;
 use tokio::time::sleep;
 
-use super::{Components, asked_pause, publish_place, trouble};
+use super::{Components, publish_place, trouble};
 
 /// The first and the longest pause while the list lacks this server. A new machine is listed late.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
@@ -24,7 +25,7 @@ const ADVICE: &str = "Set `cloud.provider` if this machine is in AWS, Azure, Goo
     lasting token whose rule has `machines`. Or set `locality.zone`, or remove `cloud.enabled`.";
 
 /// `no_cloud` says why the machine's own cloud cannot be asked.
-pub(super) async fn learn_place(components: &Components, io: &Io, no_cloud: &str) {
+pub(super) async fn learn_place(components: &Components, no_cloud: &str) {
     let entries = components
         .config
         .retry_join
@@ -36,7 +37,7 @@ pub(super) async fn learn_place(components: &Components, io: &Io, no_cloud: &str
     if let Some(joiner) = &components.joiner {
         follow_enrolment(components, joiner, no_cloud).await;
     } else if components.is_server() && !queries.is_empty() {
-        find_server(components, io, &queries).await;
+        find_server(components, &queries).await;
     } else if !components.config.enrolment.secure_join.lists_machines() {
         // A server with such a rule needs the setting to remove terminated clients.
         report(components, Err(Warning::new(no_cloud, ADVICE)));
@@ -57,46 +58,42 @@ async fn follow_enrolment(components: &Components, joiner: &Joiner, no_cloud: &s
     }
 }
 
-async fn find_server(components: &Components, io: &Io, entries: &[&str]) {
+async fn find_server(components: &Components, entries: &[&str]) {
     let address = components.config.advertise_addr;
     let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     loop {
-        let mut pause = backoff.next_pause();
         // The join loads a plug-in that was missing at the start.
         let queries: Vec<_> = entries
             .iter()
             .filter_map(|entry| Query::parse(entry).ok())
             .collect();
-        let found = listed_server(io, &queries, address, &mut pause).await;
+        let found = listed_server(&components.directory, &queries, address).await;
         let is_found = found.is_ok();
         report(components, found);
         if is_found {
             return;
         }
-        sleep(pause).await;
+        sleep(backoff.next_pause()).await;
     }
 }
 
-/// Looks once for the machine at `address`. Raises `pause` to the time that the providers ask for
-/// before the next lookup.
+/// Looks once for the machine at `address`.
 pub(crate) async fn listed_server(
-    io: &Io,
+    directory: &Directory,
     queries: &[Query],
     address: IpAddr,
-    pause: &mut Duration,
 ) -> Result<ListedMachine, Warning> {
     let line = format!("no provider in `retry_join` lists one running machine at {address}");
     let mut warning = Warning::new(line, ADVICE);
     for query in queries {
-        *pause = quorate_providers::pace(query).interval.max(*pause);
-        let (list, error) = read_list(query, io).await;
-        if let [own] = list.at(address) {
+        let list = Box::pin(directory.list(query, Asker::Server { servers: 1 })).await;
+        let Some(list) = list.last else { continue };
+        if let [own] = list.machines().await.at(address) {
             return Ok(own.machine.clone());
         }
-        if let Some(error) = error {
+        if let Some(error) = list.error() {
             let what = "the place of this machine cannot be read";
-            warning = trouble(what, &error, "The agent keeps trying.");
-            *pause = asked_pause(&error).max(*pause);
+            warning = trouble(what, error, "The agent keeps trying.");
         }
     }
     Err(warning)

@@ -9,8 +9,6 @@ pub(crate) mod late_plugin;
 pub(crate) mod listed;
 mod notices;
 
-pub(crate) use failed::report;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +16,8 @@ use quorate_autojoin::backup::Machine;
 use quorate_base::host::lock;
 use quorate_base::log::info;
 use quorate_base::types::{FleetInterval, Warning, WarningCode, chain};
-use quorate_providers::{Io, Kind, MachineId, OwnCloud, Place, Query, ResolveError, Retry};
+use quorate_directory::retry_after;
+use quorate_providers::{Kind, MachineId, OwnCloud, Place, Query, ResolveError};
 use tokio::time::sleep;
 
 use crate::components::Components;
@@ -31,12 +30,18 @@ const PLACE_RETRY: FleetInterval = FleetInterval {
 };
 
 /// Runs until the agent stops. `queries` are those of `retry_join`, which may have credentials.
-pub(crate) async fn run(components: Arc<Components>, io: Io, queries: Vec<Query>) {
+pub(crate) async fn run(components: Arc<Components>, queries: Vec<Query>) {
     let config = &components.config.cloud;
     let mut cloud = None;
     let mut no_cloud = None;
     if config.enabled {
-        match OwnCloud::find(&io, config.provider.as_deref(), &queries).await {
+        match OwnCloud::find(
+            components.directory.io(),
+            config.provider.as_deref(),
+            &queries,
+        )
+        .await
+        {
             Ok(found) => cloud = Some(found),
             Err(error) if config.provider.is_none() => no_cloud = Some(chain(&error)),
             Err(error) => {
@@ -54,7 +59,7 @@ pub(crate) async fn run(components: Arc<Components>, io: Io, queries: Vec<Query>
                 census::run(&components)
             );
         } else if let Some(no_cloud) = &no_cloud {
-            listed::learn_place(&components, &io, no_cloud).await;
+            listed::learn_place(&components, no_cloud).await;
         }
     };
     tokio::join!(
@@ -82,7 +87,7 @@ async fn learn_place(components: &Components, cloud: &OwnCloud) {
         sleep(
             pause
                 .mul_f64(rand::random_range(0.5..=1.0))
-                .max(asked_pause(&error)),
+                .max(retry_after(&error)),
         )
         .await;
     }
@@ -99,14 +104,6 @@ fn publish_place(components: &Components, cloud: &str, place: &Place) -> bool {
     components.machine.location.store(location.into());
     components.services.look_again();
     true
-}
-
-/// The pause that the cloud has asked for.
-pub(crate) const fn asked_pause(error: &ResolveError) -> Duration {
-    match error.retry() {
-        Retry::After(pause) => pause,
-        Retry::Backoff | Retry::Never => Duration::ZERO,
-    }
 }
 
 /// A warning with the cloud's own error, and with its remedy if the provider knows one.

@@ -66,6 +66,9 @@ const RECHECK_PAUSE: FleetInterval = FleetInterval {
     least: Duration::from_secs(5),
     per_second: 1,
 };
+/// How often a server that has a leader repeats its lookups, so that it notices a lost tag before a new
+/// machine needs it. Servers are few.
+const SERVER_REFRESH: Duration = Duration::from_mins(1);
 /// So many of those pauses last about as long as the interval of the periodic lookups.
 const RECHECKS_PER_REFRESH: u32 = 8;
 
@@ -123,8 +126,6 @@ struct Detail {
     foreign: Option<Vec<SocketAddr>>,
     /// Addresses that have neither accepted nor refused a connection.
     timed_out: Option<Vec<SocketAddr>>,
-    /// Whether the API throttled a call of the lookup.
-    was_throttled: bool,
     /// Whether a pause ended because a listed address began to accept connections.
     has_answered: bool,
     /// When the leader has asked this client to try its enrolment again.
@@ -163,11 +164,18 @@ pub(crate) struct JoinDriver {
 /// Chooses the retry intervals and limits that this agent uses for joining.
 fn policy(config: &Config, is_server: bool, has_no_cluster: bool) -> Policy {
     let retry_max = config.retry_max.and_then(NonZeroU32::new);
-    if is_server && !has_no_cluster {
-        return Policy::of_member(config.retry_interval, retry_max);
-    }
-    let founds = is_server && (config.bootstrap_expect.is_some() || config.bootstrap);
-    Policy::configured(config.retry_interval, retry_max).founding(has_no_cluster && founds)
+    let policy = if is_server && !has_no_cluster {
+        Policy::of_member(config.retry_interval, retry_max)
+    } else {
+        let founds = is_server && (config.bootstrap_expect.is_some() || config.bootstrap);
+        Policy::configured(config.retry_interval, retry_max).founding(has_no_cluster && founds)
+    };
+    let refresh = if is_server {
+        SERVER_REFRESH
+    } else {
+        policy.refresh
+    };
+    Policy { refresh, ..policy }
 }
 
 /// A program that embeds the agent can set the interval only by changing its value.
@@ -244,7 +252,7 @@ impl JoinDriver {
                 // After a configuration reload, query the join sources again, so that the operator
                 // sees the effect at once.
                 Ok(()) = self.inputs.settings.changed() => {
-                    self.inputs.lookup.clear_auth_errors();
+                    self.inputs.lookup.directory().forget_refusals();
                     self.handle(Event::Asked);
                 }
                 changed = members.changed() => {
@@ -284,9 +292,6 @@ impl JoinDriver {
             {
                 admission.admit(&detail.contacted);
             }
-            if detail.was_throttled {
-                self.engine.note_throttled(source);
-            }
             // All waiting clients see a server return at the same moment, and know its address.
             if detail.has_answered
                 && self.inputs.raft.is_none()
@@ -299,6 +304,9 @@ impl JoinDriver {
     }
 
     fn handle(&mut self, event: Event) {
+        if matches!(event, Event::LeaderKnown) {
+            self.inputs.lookup.directory().forget_throttling();
+        }
         let (engine, actions) = self.engine.clone().handle(event);
         self.engine = engine;
         self.perform(actions);

@@ -27,7 +27,8 @@ impl World {
     fn new() -> Self {
         let config = Arc::new(test_config(&["--dev"]));
         let (dir, host) = (DataDir::memory(), Arc::new(Real));
-        let lookup = Lookup::new(quorate_providers::Io::real(), 8301);
+        let directory = quorate_directory::Directory::new(quorate_providers::Io::real());
+        let lookup = Lookup::new(directory, quorate_config::Mode::Server, 8301);
         let (reported, server_status) = watch::channel(None);
         let (evidence, seen) = watch::channel(Evidence::default());
         let (source_statuses, shown) = watch::channel(Vec::new());
@@ -93,11 +94,16 @@ fn join_policy_depends_on_role_and_cluster_state() {
     let usual = Policy::configured(three.retry_interval, None);
     let of_member = Policy::of_member(three.retry_interval, None);
     assert_ne!(usual, of_member);
+    let refresh = std::time::Duration::from_mins(1);
+    let of_server = |policy: &Policy| Policy {
+        refresh,
+        ..policy.clone()
+    };
     let rows = [
-        (&three, true, true, usual.clone().founding(true)),
-        (&one, true, true, usual.clone().founding(true)),
-        (&three, true, false, of_member.clone()),
-        (&one, true, false, of_member),
+        (&three, true, true, of_server(&usual).founding(true)),
+        (&one, true, true, of_server(&usual).founding(true)),
+        (&three, true, false, of_server(&of_member)),
+        (&one, true, false, of_server(&of_member)),
         (&three, false, false, usual.clone()),
         (&one, false, true, usual),
     ];

@@ -75,7 +75,6 @@ pub(super) async fn resolve(
                     auto_query: listed.auto_query,
                     ..LookupNotes::default()
                 }),
-                was_throttled: listed.was_throttled,
                 ..Detail::default()
             };
             (Ok(found), detail)
@@ -91,7 +90,6 @@ pub(super) async fn resolve(
                 silent: Some(Vec::new()),
                 foreign: Some(Vec::new()),
                 timed_out: Some(Vec::new()),
-                was_throttled: unresolved.kind == Kind::Throttled,
                 ..Detail::default()
             };
             (Err(failure(&unresolved)), detail)
@@ -341,6 +339,8 @@ pub(super) fn random_delay(window: Window) -> Duration {
 mod tests {
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
+    use quorate_config::Mode;
+    use quorate_directory::Directory;
     use quorate_providers::internal::{
         Dns, DnsError, FakeFiles, Question, Record, RecordData, RecordKind,
     };
@@ -399,7 +399,7 @@ mod tests {
     fn lookup() -> Lookup {
         let files = FakeFiles::default().with("/list", "long.test\nshort.test\n");
         let io = Io::new(Environment::fixed([]), Names).with_files(files);
-        Lookup::new(io, 8301)
+        Lookup::new(Directory::new(io), Mode::Server, 8301)
     }
 
     async fn found(entry: Entry) -> Found {

@@ -20,6 +20,7 @@ use quorate_api::{ApiCaller, Reader};
 use quorate_base::host::{Host, Real};
 use quorate_base::log::info;
 use quorate_config::Config;
+use quorate_directory::Directory;
 use quorate_http::{Api, Node as _};
 use quorate_providers::Io;
 use tokio::sync::mpsc;
@@ -68,7 +69,7 @@ impl Agent {
         io: Io,
         config: Config,
     ) -> Result<Self, AgentError> {
-        start::boxed(host, io, config).await
+        start::boxed(host, Directory::new(io), config).await
     }
 
     /// The agent, for a caller without a token.

@@ -9,15 +9,16 @@ use quorate_api::Node as _;
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::{Host as _, Real, is_caused_by, run_blocking};
 use quorate_base::log::{error, info, warn};
-use quorate_config::{Config, Unchecked};
-use quorate_providers::Io;
+use quorate_base::types::ExponentialBackoff;
+use quorate_config::{Config, Mode, Unchecked};
+use quorate_directory::Directory;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::task::JoinError;
 
 use super::Agent;
 use super::systemd::Manager;
-use crate::address;
+use crate::address::{self, Cards};
 use crate::error::{AgentError, End};
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
@@ -38,11 +39,15 @@ const RESTART_PAUSES_MS: [u64; 9] = [50, 200, 500, 1_000, 2_000, 4_000, 8_000, 1
 ///
 /// # Errors
 /// When the agent cannot start; nothing is left running then.
-pub async fn run(mut config: Config, reload: Reloader) -> Result<u8, AgentError> {
+pub async fn run(
+    mut config: Config,
+    directory: Directory,
+    reload: Reloader,
+) -> Result<u8, AgentError> {
     let mut signals = Signals::new()?;
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
-    let Some(mut agent) = start(&config, &mut signals).await? else {
+    let Some(mut agent) = start(&config, &directory, &mut signals).await? else {
         return Ok(1);
     };
     loop {
@@ -54,10 +59,10 @@ pub async fn run(mut config: Config, reload: Reloader) -> Result<u8, AgentError>
             return Ok(code);
         }
         tokio::select! {
-            picked = Box::pin(pick_address(&mut config)) => picked?,
+            picked = Box::pin(pick_address(&mut config, &directory, &Real)) => picked?,
             () = signals.any() => return Ok(1),
         }
-        match restart(&config, &mut signals).await? {
+        match restart(&config, &directory, &mut signals).await? {
             Some(next) => agent = next,
             None => return Ok(1),
         }
@@ -114,9 +119,9 @@ pub async fn await_interfaces(
 
 /// Waits until the agent has an address to advertise, and can listen on those of its settings.
 /// Returns `false` after a signal.
-pub async fn await_address(config: &mut Config) -> Result<bool, AgentError> {
+pub async fn await_address(config: &mut Config, directory: &Directory) -> Result<bool, AgentError> {
     let waiting = async {
-        Box::pin(pick_address(config)).await?;
+        Box::pin(pick_address(config, directory, &Real)).await?;
         await_duplicate_check(config).await;
         Ok(true)
     };
@@ -134,23 +139,27 @@ pub async fn await_address(config: &mut Config) -> Result<bool, AgentError> {
 
 /// Sets `advertise_addr` if no setting names it. With join sources it keeps trying, because their
 /// answer or the machine's routes may change.
-async fn pick_address(config: &mut Config) -> Result<(), AgentError> {
+pub async fn pick_address(
+    config: &mut Config,
+    directory: &Directory,
+    cards: &dyn Cards,
+) -> Result<(), AgentError> {
     if !config.picks_address {
         return Ok(());
     }
     let sources = Sources::parse(config)?.with_servers(config)?;
-    let lookup = Lookup::new(Io::real(), config.ports.serf_lan);
-    let mut pace = address::Pace::new(POLL_INTERVAL, config.retry_interval, config.mode);
+    let lookup = Lookup::new(directory.clone(), config.mode, config.ports.serf_lan);
+    let mut backoff = ExponentialBackoff::new(POLL_INTERVAL, config.retry_interval);
     let mut reported = String::new();
     let choice = loop {
-        let addresses = Real.addresses();
-        let machine = address::machine(config, &sources);
-        let undecided = match address::choose(&machine, &sources, &lookup).await {
+        let interfaces = cards.interfaces();
+        let machine = address::machine(config, &sources, &interfaces);
+        let why = match address::choose(&machine, &sources, &lookup, cards).await {
             Ok(choice) => break choice,
-            Err(undecided) if machine.has_join_sources => undecided,
-            Err(undecided) => return Err(AgentError::Address(undecided.why)),
+            Err(why) if machine.has_join_sources => why,
+            Err(why) => return Err(AgentError::Address(why)),
         };
-        let (pause, why) = (pace.pause_after(&undecided), undecided.why);
+        let pause = backoff.next_pause().mul_f64(rand::random_range(0.5..1.0));
         if why != reported {
             warn!(target: "agent", error = why, "waiting for an address to advertise");
             Manager::of_process().waiting(&why);
@@ -159,11 +168,15 @@ async fn pick_address(config: &mut Config) -> Result<(), AgentError> {
         let began = tokio::time::Instant::now();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            if began.elapsed() >= pause || Real.addresses() != addresses {
+            if began.elapsed() >= pause || cards.interfaces() != interfaces {
                 break;
             }
         }
     };
+    // The join follows at once, so a second card costs a client no second call.
+    if config.mode == Mode::Client {
+        sources.configured().for_each(|source| lookup.reuse(source));
+    }
     if choice.ip != config.advertise_addr {
         info!(target: "agent", addr = %choice.ip, reason = choice.reason, "picked the address to advertise");
         config.advertise_addr = choice.ip;
@@ -192,9 +205,13 @@ async fn await_duplicate_check(config: &Config) {
 
 /// Returns `None` if a signal ends a start with `secret_command`, which may take a minute. Other
 /// starts finish first, so that the agent can leave.
-async fn start(config: &Config, signals: &mut Signals) -> Result<Option<Agent>, AgentError> {
+async fn start(
+    config: &Config,
+    directory: &Directory,
+    signals: &mut Signals,
+) -> Result<Option<Agent>, AgentError> {
     tokio::select! {
-        agent = Agent::start_with(Arc::new(Real), Io::real(), config.clone()) => agent.map(Some),
+        agent = super::start::boxed(Arc::new(Real), directory.clone(), config.clone()) => agent.map(Some),
         () = signals.any(), if !config.secret.command.0.is_empty() => {
             info!(target: "agent", "caught a signal during the start, exiting");
             Ok(None)
@@ -204,9 +221,13 @@ async fn start(config: &Config, signals: &mut Signals) -> Result<Option<Agent>, 
 
 /// Starts the agent again, once the stopped one has released its locks and ports. Work that cannot
 /// be cancelled, such as an fsync, holds them until it ends. Returns `None` if a signal comes first.
-async fn restart(config: &Config, signals: &mut Signals) -> Result<Option<Agent>, AgentError> {
+async fn restart(
+    config: &Config,
+    directory: &Directory,
+    signals: &mut Signals,
+) -> Result<Option<Agent>, AgentError> {
     for pause in RESTART_PAUSES_MS.map(Duration::from_millis) {
-        match start(config, signals).await {
+        match start(config, directory, signals).await {
             Err(error) if is_in_use(&error) => {
                 warn!(target: "agent", "data directory or a port is still in use, will retry");
             }
@@ -217,7 +238,7 @@ async fn restart(config: &Config, signals: &mut Signals) -> Result<Option<Agent>
             return Ok(None);
         }
     }
-    start(config, signals).await
+    start(config, directory, signals).await
 }
 
 /// Whether the data directory or the raft log is locked, or a port is taken.

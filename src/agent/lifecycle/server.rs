@@ -81,7 +81,7 @@ impl Server {
         let datacenters = Datacenters::open(config, self.role.rpc_addr, inputs).await?;
         let issuer = Issuer::new(
             Policy::new(Arc::new(config.clone()), rules),
-            base.io.clone(),
+            base.directory.clone(),
             raft.clone(),
             gossip.clone(),
             Arc::clone(&base.clock),
@@ -129,7 +129,7 @@ impl Server {
         let bootstrap =
             BootstrapDriver::new(self.bootstrap_settings, dependencies, self.ledger_store);
         let queries: Vec<_> = sources.queries().cloned().collect();
-        let stores = Stores::new(config, &base.tls, &base.io, &queries);
+        let stores = Stores::new(config, &base.tls, base.directory.io(), &queries);
         let server = ServerComponents {
             raft,
             bootstrap: Arc::new(bootstrap),

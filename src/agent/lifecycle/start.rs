@@ -16,12 +16,12 @@ use quorate_base::log::warn;
 use quorate_base::tls::Tls;
 use quorate_base::types::{ClusterId, NodeId, NodeName, Warning, WarningCode, chain};
 use quorate_config::{Config, Mode, ProofKind};
+use quorate_directory::Directory;
 use quorate_enrol::{
     AgentToken as _, Client, Joiner, Rules, StoredCredentials, former_name, has_same_sources,
     unused_enrolment,
 };
 use quorate_gossip::Gossip;
-use quorate_providers::Io;
 use quorate_raft::view::RaftView;
 use quorate_server::protocol::generations::Generations;
 use quorate_server::rpc::{Identity, Limits, Pool};
@@ -54,7 +54,7 @@ use crate::{address, catalog, cloud};
 /// The components that both servers and clients set up first.
 pub(crate) struct Base {
     pub(crate) host: Arc<dyn Host>,
-    pub(crate) io: Io,
+    pub(crate) directory: Directory,
     pub(crate) clock: Arc<Clock>,
     pub(crate) tls: Tls,
     pub(crate) dir: DataDir,
@@ -83,12 +83,12 @@ pub(super) struct Network {
 /// Starts an agent. An async function is compiled in each crate that awaits it, with all that it
 /// awaits. Behind this box, that happens only here.
 #[inline(never)]
-pub(super) fn boxed(
+pub fn boxed(
     host: Arc<dyn Host>,
-    io: Io,
+    directory: Directory,
     config: Config,
 ) -> BoxFuture<'static, Result<Agent, AgentError>> {
-    Box::pin(start(host, io, config))
+    Box::pin(start(host, directory, config))
 }
 
 #[expect(
@@ -96,7 +96,11 @@ pub(super) fn boxed(
     clippy::cognitive_complexity,
     reason = "one sequence whose order matters"
 )]
-async fn start(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Agent, AgentError> {
+async fn start(
+    host: Arc<dyn Host>,
+    directory: Directory,
+    config: Config,
+) -> Result<Agent, AgentError> {
     let sources = Sources::parse(&config)?.with_servers(&config)?;
     // A reload compares the settings as they are written, without the content of the secret file.
     let mut written = Box::new(config.clone());
@@ -110,7 +114,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Agent, Age
     config.node_name = inherit::name(&config, &dir).await;
     let host_name = std::mem::replace(&mut written.node_name, config.node_name.clone());
     let host = leaving_from(host, config.bind_addr);
-    let base = open_base(host, io, dir, &config, tls).await?;
+    let base = open_base(host, directory, dir, &config, tls).await?;
     remember_settings(&config, &base.dir).await?;
     Box::pin(secret::resume(
         &base.dir,
@@ -199,7 +203,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Agent, Age
                 kind,
                 config: config.clone(),
                 host: Arc::clone(&base.host),
-                io: base.io.clone(),
+                io: base.directory.io().clone(),
                 tls: base.tls.clone(),
                 tokens: Arc::<Tokens>::clone(&tokens),
                 machine: host_name.clone(),
@@ -217,18 +221,14 @@ async fn start(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Agent, Age
             None => tokens.guard_until_enrolled(),
         }
     }
-    // A stopped machine may be a server with data, so it counts for a bootstrap.
-    let io = match base.membership.cluster() {
-        None if server.is_some() => base.io.clone().with_stopped_machines(),
-        _ => base.io.clone(),
-    };
     let components = Arc::new(Components {
         access: Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host)),
         denied_lookup: DeniedLookup::default(),
         joiner,
         dir: base.dir,
         membership: base.membership,
-        lookup: Lookup::new(io, gossip.local_addr().port())
+        directory: base.directory.clone(),
+        lookup: Lookup::new(base.directory, config.mode, gossip.local_addr().port())
             .answering(&config.dns)
             .advertising(config.advertise_addr),
         evidence: evidence.subscribe(),
@@ -276,10 +276,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Agent, Age
     let queries = sources.queries().cloned().collect();
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&components, &tasks, sources, evidence, source_statuses);
-    tasks.spawn(
-        "cloud",
-        cloud::run(Arc::clone(&components), base.io, queries),
-    );
+    tasks.spawn("cloud", cloud::run(Arc::clone(&components), queries));
     Ok(Agent {
         components,
         tasks,
@@ -392,7 +389,7 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip, machine: &OwnMa
 
 async fn open_base(
     host: Arc<dyn Host>,
-    io: Io,
+    directory: Directory,
     dir: DataDir,
     config: &Config,
     tls: Tls,
@@ -460,7 +457,7 @@ async fn open_base(
         identity,
         pool,
         generations: Generations::new(generation),
-        io,
+        directory,
         tls,
         former,
         remembered,

@@ -1,7 +1,5 @@
 //! Asks the cloud for this machine's place and notices, and on a server about machines.
 
-use std::time::Duration;
-
 use quorate_base::types::{chain, short_list};
 use quorate_config::ProofKind;
 use quorate_providers::{MachineId, MachineState, OwnCloud, PROVIDERS, Place};
@@ -14,7 +12,13 @@ pub(super) async fn check(subject: &Subject) -> Vec<CheckResult> {
     if !config.enabled {
         return vec![Check::Place.skipped("cloud.enabled is not set")];
     }
-    match OwnCloud::find(&subject.io, config.provider.as_deref(), &subject.queries).await {
+    match OwnCloud::find(
+        subject.directory.io(),
+        config.provider.as_deref(),
+        &subject.queries,
+    )
+    .await
+    {
         Ok(cloud) => patiently(Check::Machines, "the cloud", Box::pin(ask(subject, &cloud)))
             .await
             .unwrap_or_else(|silence| vec![silence]),
@@ -46,8 +50,7 @@ async fn by_list(subject: &Subject) -> Option<CheckResult> {
         return removes_clients.then(|| Check::Place.skipped("retry_join has no provider"));
     }
     let address = subject.config.advertise_addr;
-    let mut pause = Duration::ZERO;
-    let found = listed_server(&subject.io, &subject.queries, address, &mut pause).await;
+    let found = listed_server(&subject.directory, &subject.queries, address).await;
     Some(match found {
         Ok(own) => Check::Place.passed(format!(
             "{} of {}, in the zone {:?}",

@@ -27,7 +27,7 @@ pub(super) fn client(subject: &Subject, tls: Tls) -> Option<Client> {
         kind: subject.config.enrolment.proof_kind()?,
         config: subject.config.clone(),
         host: Arc::clone(&subject.host),
-        io: subject.io.clone(),
+        io: subject.directory.io().clone(),
         tls,
         tokens: Arc::new(NoToken),
         machine: subject.config.node_name.clone(),
@@ -70,8 +70,11 @@ async fn verifiers(subject: &Subject) -> CheckResult {
         Ok(rules) => rules,
         Err(error) => return Check::Enrolment.failed(error),
     };
-    let io = &subject.io;
-    match tokio::try_join!(rules.reach_verifiers(io), rules.read_lists(io)) {
+    let io = subject.directory.io();
+    match tokio::try_join!(
+        rules.reach_verifiers(io),
+        rules.read_lists(&subject.directory)
+    ) {
         Ok((names, lines)) if names.is_empty() && lines.is_empty() => {
             Check::Enrolment.skipped("secure_join.rules is not set")
         }

@@ -6,16 +6,17 @@ use std::net::SocketAddr;
 
 use quorate_autojoin::why::loopback_warning;
 use quorate_base::datadir::DataDir;
+use quorate_base::host::Real;
 use quorate_base::host::{is_caused_by, why_not_bound};
 use quorate_base::types::chain;
 use quorate_config::{ApiPlace, Config};
+use quorate_directory::Directory;
 use quorate_gossip::GossipError;
-use quorate_providers::Io;
 use tokio::time::timeout;
 
 use super::sources::Found;
 use super::{Check, CheckResult, Outcome, PATIENCE, Subject};
-use crate::address;
+use crate::address::{self, Cards as _};
 use crate::error::AgentError;
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
@@ -27,15 +28,16 @@ use crate::settings::changed_files;
 pub(super) async fn pick_address(
     config: &mut Config,
     sources: &Sources,
+    directory: &Directory,
 ) -> Result<Option<&'static str>, CheckResult> {
     if !config.picks_address {
         return Ok(None);
     }
-    let machine = address::machine(config, sources);
-    let lookup = Lookup::new(Io::real(), config.ports.serf_lan);
-    let choosing = timeout(PATIENCE, address::choose(&machine, sources, &lookup));
+    let machine = address::machine(config, sources, &Real.interfaces());
+    let lookup = Lookup::new(directory.clone(), config.mode, config.ports.serf_lan);
+    let choosing = timeout(PATIENCE, address::choose(&machine, sources, &lookup, &Real));
     let chosen = match choosing.await {
-        Ok(chosen) => chosen.map_err(|undecided| undecided.why),
+        Ok(chosen) => chosen,
         Err(_silent) => machine.choose(&[]),
     };
     // With join sources, the agent would wait until they or the routes decide.

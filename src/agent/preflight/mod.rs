@@ -22,6 +22,7 @@ use quorate_base::datadir::DataDir;
 use quorate_base::host::{Host, Real, leaving_from};
 use quorate_base::types::chain;
 use quorate_config::{Config, Mode};
+use quorate_directory::Directory;
 use quorate_providers::{Io, Query};
 use tokio::time::timeout;
 
@@ -41,7 +42,7 @@ struct Subject {
     /// The provider strings among the sources, which may have credentials.
     queries: Vec<Query>,
     host: Arc<dyn Host>,
-    io: Io,
+    directory: Directory,
 }
 
 impl Subject {
@@ -64,12 +65,13 @@ pub async fn run(mut config: Config, report: &mut (dyn FnMut(CheckResult) + Send
         Ok(sources) => sources,
         Err(error) => return report(Check::Settings.failed(chain(&error))),
     };
+    let directory = Directory::new(Io::real());
     // The other checks depend on the address, as the agent does.
-    let picked = Box::pin(machine::pick_address(&mut config, &sources)).await;
+    let picked = Box::pin(machine::pick_address(&mut config, &sources, &directory)).await;
     let subject = &Subject {
         queries: sources.queries().cloned().collect(),
         host: leaving_from(Arc::new(Real), config.bind_addr),
-        io: Io::real(),
+        directory,
         sources,
         config,
     };

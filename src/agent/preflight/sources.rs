@@ -22,8 +22,12 @@ pub(super) struct Found {
 
 pub(super) async fn resolve(subject: &Subject) -> Found {
     let config = &subject.config;
-    let lookup =
-        Lookup::new(subject.io.clone(), config.ports.serf_lan).advertising(config.advertise_addr);
+    let lookup = Lookup::new(
+        subject.directory.clone(),
+        config.mode,
+        config.ports.serf_lan,
+    )
+    .advertising(config.advertise_addr);
     let sources: Vec<&Source> = subject.sources.configured().collect();
     let lookups: Vec<_> = sources
         .iter()

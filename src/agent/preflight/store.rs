@@ -13,7 +13,12 @@ pub(super) async fn check(subject: &Subject, secrets: Option<&Secrets>) -> Vec<C
         return Vec::new();
     }
     let stores = secrets.and_then(|secrets| {
-        Stores::new(&secrets.config, &secrets.tls, &subject.io, &subject.queries)
+        Stores::new(
+            &secrets.config,
+            &secrets.tls,
+            subject.directory.io(),
+            &subject.queries,
+        )
     });
     let keys = stores.as_ref().map(Stores::keys);
     let trials: Vec<_> = subject
@@ -39,11 +44,17 @@ async fn try_place(
     keys: Option<&Keys>,
 ) -> Vec<CheckResult> {
     let datacenter = subject.config.datacenter.as_str();
-    let bucket =
-        match Bucket::open_datacenter(location, datacenter, &subject.io, &subject.queries).await {
-            Ok(bucket) => bucket,
-            Err(error) => return vec![failed(Check::Store, &error)],
-        };
+    let bucket = match Bucket::open_datacenter(
+        location,
+        datacenter,
+        subject.directory.io(),
+        &subject.queries,
+    )
+    .await
+    {
+        Ok(bucket) => bucket,
+        Err(error) => return vec![failed(Check::Store, &error)],
+    };
     let url = &bucket.location;
     let restores = subject.config.backup.restores_unattended();
     let store = match bucket.try_requests().await {

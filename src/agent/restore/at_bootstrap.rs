@@ -63,15 +63,7 @@ pub(crate) async fn run(
         )
     };
     let blank = async {
-        let has_handed_over = components
-            .dir
-            .work(HandedOver::take)
-            .await
-            .unwrap_or_default();
-        // This server has restarted itself, which may have followed a call to the cloud.
-        if has_handed_over || components.membership.predecessors().held().is_some() {
-            components.machine.take_turn().await;
-        }
+        let _names_a_former_raft_id = components.dir.work(HandedOver::remove).await;
         conflicts::sources_tried(evidence.clone()).await;
         UninitialisedServer::new(observer(None)).run(&gate).await;
     };

@@ -37,9 +37,9 @@ impl HandedOver {
         dir.store(Self::RECORD, &self)
     }
 
-    /// Removes the record after the restart, and returns whether there was one.
-    pub(crate) fn take(dir: &DataDir) -> Result<bool, DataDirError> {
-        Self::load(dir)?.map_or(Ok(false), |_| dir.remove(Self::RECORD).map(|()| true))
+    /// Removes the record after the restart, if there is one.
+    pub(crate) fn remove(dir: &DataDir) -> Result<(), DataDirError> {
+        Self::load(dir)?.map_or(Ok(()), |_| dir.remove(Self::RECORD))
     }
 }
 

@@ -1,13 +1,11 @@
-//! Decides what follows from a cloud's answers: when an agent whose machine is about to end drains
-//! and leaves, and when a failed member counts as gone for good (ADR 55).
+//! Decides when an agent whose machine is about to end drains and leaves (ADR 55), and names the
+//! metadata in which an agent publishes its place.
 //!
 //! This module does no I/O. Times are readings of one monotonic clock.
 
 mod ending;
-mod inquiry;
 
 pub use ending::{Announced, Ending, Stage};
-pub use inquiry::{CONFIRMATION, Inquiry, ROUND_PAUSE, Report};
 
 /// The node metadata in which an agent publishes its place.
 pub const META_CLOUD: &str = "quorate-cloud";

@@ -16,11 +16,6 @@ const SMALL_FLEET: usize = 8;
 /// returning servers are still found within seconds.
 const FLEET_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The mean delay after none, one, two and more throttled lookups. At the last value, 5,000 clients
-/// that know nothing of each other stay below the 1,200 calls a minute of EC2. With gentler steps
-/// they take half an hour to get there.
-const THROTTLED_SECONDS: [u64; 4] = [0, 10, 40, 320];
-
 /// How long a restarted client tries its stored addresses before it calls an API.
 const STORED_FIRST: Window = Window {
     from: Duration::from_secs(1),
@@ -65,36 +60,22 @@ impl Budget {
     /// The delay before the first attempt of a round. It is spread evenly, because all clients
     /// notice an outage at the same moment.
     pub(super) fn before_first(&self, source: &Source) -> Window {
-        let mean = self.mean(source);
-        if mean.is_zero() && self.has_stored && source.cost == Cost::Call {
+        if self.spread.is_zero() && self.has_stored && source.cost == Cost::Call {
             return STORED_FIRST;
         }
         Window {
             from: Duration::ZERO,
-            to: mean,
+            to: self.spread,
         }
     }
 
     /// Lengthens the ordinary backoff `window` to this client's share.
-    pub(super) fn stretch(&self, source: &Source, window: Window) -> Window {
-        let mean = self.mean(source);
-        let from = window.from.max(mean.checked_div(2).unwrap_or_default());
+    pub(super) fn stretch(&self, window: Window) -> Window {
+        let half = self.spread.checked_div(2).unwrap_or_default();
+        let from = window.from.max(half);
         Window {
             from,
-            to: window.to.max(from.saturating_add(mean)),
+            to: window.to.max(from.saturating_add(self.spread)),
         }
     }
-
-    fn mean(&self, source: &Source) -> Duration {
-        self.spread.max(throttled_delay(source.throttled))
-    }
-}
-
-/// The mean delay before a client's next lookup, after so many were throttled.
-pub fn throttled_delay(count: usize) -> Duration {
-    let seconds = THROTTLED_SECONDS
-        .into_iter()
-        .take(count.saturating_add(1))
-        .max();
-    Duration::from_secs(seconds.unwrap_or(0))
 }

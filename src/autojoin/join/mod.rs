@@ -51,16 +51,17 @@ mod budget;
 mod engine;
 mod event;
 mod evidence;
+mod pace;
 mod policy;
 mod source;
 #[cfg(test)]
 mod tests;
 
 pub use action::{Action, Actions, Notice, Outcome, Token, Waker, Window};
-pub use budget::throttled_delay;
 pub use engine::{Engine, Phase};
 pub use event::{Event, Failure, Found, Retry};
 pub use evidence::Evidence;
+pub use pace::{Asker, Call, Pace};
 pub use policy::Policy;
 pub use source::{Activity, Cost, Ended, Source, SourceId};
 

@@ -84,8 +84,6 @@ pub struct Source {
     /// The number of periodic address lookups still to skip, because the last result is within its
     /// TTL.
     fresh: u32,
-    /// How many lookups were throttled since a leader was last found.
-    pub(super) throttled: usize,
     /// Whether an attempt was put off, so that nobody should wait for its result.
     was_put_off: bool,
     token: Token,
@@ -103,7 +101,6 @@ impl Source {
             last_fast_retry: 0,
             polls: false,
             fresh: 0,
-            throttled: 0,
             was_put_off: false,
             token: Token {
                 source: Some(id),

@@ -89,7 +89,7 @@ codes! {
         MemberUnreachable, "member-unreachable", For(15), "This server cannot reach a member. Correct its `advertise_addr`, or open the firewall.";
         UdpBlocked, "udp-blocked", After(6), "No UDP packets arrive. Open port 8301 for UDP.";
         JoinLookupFailed, "join-lookup-failed", While, "The last lookup of a `retry_join` entry failed. Repair it, and reload.";
-        ServerNotListed, "server-not-listed", After(15), "The provider in `retry_join` does not list this server, so new machines cannot find it. Tag its machine again.";
+        ServerNotListed, "server-not-listed", After(15), "The provider in `retry_join` does not list this server, so new machines cannot find it. A server looks about once a minute. Tag its machine again.";
         WrongClock, "wrong-clock", While, "A clock is off by more than a minute. Run NTP.";
         DiskSlow, "disk-slow", For(20), "An fsync took 1 s, or several took 0.3 s. Repair the [disk](storage.md), or take load off it.";
         DiskNearlyFull, "disk-nearly-full", While, "The data directory lacks space or inodes. Free some, because a full disk stops a server.";

@@ -82,11 +82,7 @@ const SCOPES: [&str; 18] = [
 /// The keys that choose machines by the one that asks.
 const RELATIVE: [&str; 2] = ["group_of", "instance_id"];
 
-pub(crate) fn rule_of(
-    name: &str,
-    group: &Group,
-    config: &Config,
-) -> Result<JoinRule, String> {
+pub(crate) fn rule_of(name: &str, group: &Group, config: &Config) -> Result<JoinRule, String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if !(1..=63).contains(&name.len()) || !name.bytes().all(is_plain) {
         return Err("a group's name has up to 63 letters, digits, dots or dashes".to_owned());

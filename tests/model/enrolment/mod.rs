@@ -4,8 +4,6 @@
 #[expect(dead_code, reason = "the model has no unknown tokens")]
 mod decide;
 mod histories;
-#[path = "../../../src/enrol/machine_list.rs"]
-mod machine_list;
 #[path = "../../../src/enrol/proving.rs"]
 mod proving;
 pub(crate) mod stand_ins;
@@ -16,12 +14,12 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use quorate_base::types::NodeName;
+use quorate_directory::{MachineList, RunningMachine};
 
 use decide::{
     ABSENT_MAX, Admitted, Candidate, Decision, Evidence, Grants, Holder, Lists, Origin, Refusal,
     Situation,
 };
-use machine_list::{MachineList, RunningMachine};
 
 use stand_ins::TokenRule;
 pub(crate) use stand_ins::{Basis, Digest, Enrolment, GroupMember, ListedMachine, Method, Record};

@@ -1,16 +1,6 @@
 //! What the product's decision needs from the settings and from the replicated state. The records, and the
 //! check whether one may be written, are the product's own.
 
-#[path = "../../../src/state/enrolment/record.rs"]
-#[expect(
-    dead_code,
-    reason = "the model has no earlier versions, and shows nothing"
-)]
-mod record;
-#[path = "../../../src/state/enrolment/refusal.rs"]
-#[expect(dead_code, reason = "the model's join tokens are valid")]
-mod refusal;
-
 use std::net::IpAddr;
 
 pub(crate) struct TokenRule {
@@ -31,7 +21,7 @@ impl TokenRule {
     }
 }
 
-pub(crate) use record::{Basis, Digest, GroupMember, ListedMachine, Method, Record};
+pub(crate) use state::enrolment::{Basis, Digest, GroupMember, ListedMachine, Method, Record};
 
 /// The records, sorted by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::computer::{Computer, Role};
 use crate::discovery::Outage;
-use crate::net::{TICK_MS, What};
+use crate::net::What;
 use crate::security::Security;
 use crate::workload::Load;
 use crate::world::World;
@@ -32,8 +32,6 @@ const ROUND_MS: u64 = 10_000;
 const SETTLE_MS: u64 = 150_000;
 /// The longest time between two reviews of a group.
 const REVIEW_MS: u64 = 600_000;
-/// Clients run only this often, because waking hundreds at every tick would take most of the time.
-const CLIENT_TICK_MS: u64 = 50;
 
 /// What the API lists for the clients' label.
 #[derive(Debug, Default)]
@@ -234,16 +232,7 @@ impl Churn {
 
     /// Lets time pass, and checks that no running client has lost its place.
     fn advance(&mut self, ms: u64) {
-        let world = &mut self.world;
-        for _ in 0..ms / TICK_MS {
-            world.now += TICK_MS;
-            world.net.advance(world.now);
-            let runs_all = world.now.is_multiple_of(CLIENT_TICK_MS);
-            let count = if runs_all { usize::MAX } else { SERVERS };
-            for computer in world.computers.iter_mut().take(count) {
-                computer.run(world.now);
-            }
-        }
+        self.world.run_fleet(SERVERS, ms);
         let serves = |at: &usize| self.world.computers[*at].is_ready() && self.is_in_catalog(*at);
         if let Some(at) = self.serving.iter().find(|at| !serves(at)) {
             story::fail(&format!("the running client x-{at} no longer serves"));

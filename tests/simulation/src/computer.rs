@@ -65,6 +65,8 @@ pub struct Computer {
     pub value_bytes_max: usize,
     /// Whether an application registers a service and holds a session at its agent.
     pub has_service: bool,
+    /// Whether no setting names its address, so that its agent has to choose between its two cards.
+    pub picks_address: bool,
     /// What it enrols with, if it is a secured client.
     pub proof: Proof,
     /// Its cloud, if its agent knows that.
@@ -104,6 +106,7 @@ impl Computer {
             load: Load::Keys,
             value_bytes_max: 2_000,
             has_service: true,
+            picks_address: false,
             proof: Proof::default(),
             vendor: None,
             life: None,
@@ -252,6 +255,7 @@ impl Computer {
             proof: self.proof.clone(),
             clock: self.clock.clone(),
             is_copy: self.is_copy,
+            picks_address: self.picks_address,
             vendor: self.vendor.clone(),
             users: Users {
                 computer: number,

@@ -3,11 +3,13 @@
 //! replaces the servers at new addresses: with their disks for an even seed, and by a successor for
 //! an odd one.
 
+pub mod cards;
+
 use std::ops::Range;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use quorate_base::types::ClusterId;
+use quorate_base::types::{ClusterId, WarningCode};
 
 use crate::cloud;
 use crate::computer::{Computer, Role};
@@ -29,6 +31,8 @@ const OUTAGE_MINUTES: usize = 2;
 const START_MS: u64 = 300_000;
 const STAGE_MS: u64 = 60_000;
 const ELECTION_MS: u64 = 10_000;
+/// The time that the manual gives a server to notice that it is no longer listed.
+const LOST_TAG_MS: u64 = 120_000;
 
 /// Runs the scenario of a seed.
 pub fn run(clients: usize, seed: u64) {
@@ -53,6 +57,9 @@ pub fn run(clients: usize, seed: u64) {
     let minutes = if is_even { HEALTHY_MINUTES } else { 1 };
     count(&mut world, "healthy", minutes, HEALTHY_MAX);
     check_reports(&mut world, all.len());
+    if is_even {
+        lose_tag(&mut world);
+    }
     let Some(old) = world.computers[0].cluster() else {
         return;
     };
@@ -139,6 +146,22 @@ fn check_reports(world: &mut World, agents: usize) {
         Ok(Ok(fleet)) if fleet["Agents"] == agents && fleet["Unknown"]["Count"] == 0 => {}
         other => story::fail(&format!("the leader lacks reports: {other:?}")),
     }
+}
+
+/// Takes a running server out of the API's list, and puts it back. Its warning has to follow both.
+fn lose_tag(world: &mut World) {
+    let is_warned = |world: &World| {
+        let report = world.computers[0].with(|node| node.why());
+        report.is_some_and(|report| report.warnings.contains_key(&WarningCode::ServerNotListed))
+    };
+    let others = world.computers[1..OLD.end].iter().map(|server| server.ip);
+    world.net.set_view(world.computers[0].ip, others.collect());
+    until(world, "the lost tag is noticed", LOST_TAG_MS, is_warned);
+    world.update_views();
+    until(world, "the warning ends", LOST_TAG_MS, |world| {
+        !is_warned(world)
+    });
+    world.net.quota(|quota| quota.calls.clear());
 }
 
 fn move_servers(world: &mut World) -> Range<usize> {

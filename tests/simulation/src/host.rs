@@ -8,6 +8,8 @@ use std::task::Poll;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use quorate_agent::Cards;
+use quorate_autojoin::address::{Assigned, Interfaces};
 use quorate_base::host::{Datagrams, FileSystem, Host, Listener, Stream};
 use quorate_providers::internal::{Dns, DnsError, Known, Question, Record, RecordKind};
 use quorate_providers::{Environment, Io};
@@ -99,6 +101,24 @@ impl Host for SimHost {
 
     fn memory(&self) -> usize {
         4 << 30
+    }
+}
+
+/// The first card leads to a private network in which no agent is.
+impl Cards for SimHost {
+    fn interfaces(&self) -> Interfaces {
+        let card = |interface: &str, net: String| Assigned {
+            interface: interface.to_owned(),
+            net: net.parse().unwrap(),
+        };
+        Interfaces(vec![
+            card("eth0", "192.168.0.2/24".to_owned()),
+            card("eth1", format!("{}/8", self.ip)),
+        ])
+    }
+
+    fn route_start(&self, _to: SocketAddr) -> Option<IpAddr> {
+        Some(self.ip)
     }
 }
 

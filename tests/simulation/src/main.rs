@@ -3,6 +3,7 @@
 //! replaces a cluster. A leading `--quiet` prints only the result, and `--counts` also what the run
 //! has reached.
 //! `simulate --fleet CLIENTS SEED` counts the lookups of many clients.
+//! `--cards CLIENTS SEED` starts clients with two cards against a cloud that throttles.
 //! `--churn CLIENTS MINUTES SEED` replaces clients that enrol with a lasting token.
 //! `--wan SEED` puts faults between three datacenters, and `--datacenters SEED` measures twenty.
 //! `--cloud SEED` runs agents that know their cloud, which announces, lies, lags and throttles.
@@ -10,7 +11,7 @@
 //! `--rehearsal SEED` takes servers through a year in a scaling group.
 //! `--fork SEED` copies or reverts their disks, or lets the cloud deny them.
 //! `--rehearsal-without-cloud SEED` does so without `cloud.enabled`, and `--comparison SEED` compares both.
-//! `simulate --many N [FIRST]` runs all but the fleet, the churn and the comparison for many seeds. It also fails if a
+//! `simulate --many N [FIRST]` runs all but the fleet, the cards, the churn and the comparison for many seeds. It also fails if a
 //! fault, a check or a rare branch was never reached, which takes about 120 seeds.
 //!
 //! Exits with 0 if all checks pass. Otherwise prints a command that reproduces the failure and
@@ -101,6 +102,9 @@ fn main() -> ExitCode {
         ("--fleet", &[clients, seed]) => {
             checked(seed, output, || fleet::run(clients as usize, seed))
         }
+        ("--cards", &[clients, seed]) => {
+            checked(seed, output, || fleet::cards::run(clients as usize))
+        }
         ("--churn", &[clients, minutes, seed]) => {
             checked(seed, output, || churn::run(clients as usize, minutes))
         }
@@ -114,7 +118,7 @@ fn usage() -> ExitCode {
         "usage: simulate [--quiet | --counts] \
          [--cloud | --cold | --disaster | --discovery | --fork | --rehearsal | --rehearsal-without-cloud | \
          --comparison | --succession | --wan | --datacenters | --fleet CLIENTS | \
-         --churn CLIENTS MINUTES] SEED | --many COUNT [FIRST]"
+         --cards CLIENTS | --churn CLIENTS MINUTES] SEED | --many COUNT [FIRST]"
     );
     ExitCode::from(2)
 }

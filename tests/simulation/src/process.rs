@@ -2,7 +2,7 @@
 
 use std::error::Error;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,9 +12,10 @@ use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, RecordType};
 use http::Request;
 use quorate_agent::Api;
-use quorate_agent::{Agent, End, Internals};
+use quorate_agent::{Agent, End, Internals, pick_address};
 use quorate_base::types::{NodeId, RaftId, SessionId};
 use quorate_config::Config;
+use quorate_directory::Directory;
 use quorate_http::Node;
 use quorate_providers::Io;
 use serde_json::Value;
@@ -211,6 +212,8 @@ pub struct Service {
     pub clock: Clock,
     /// Whether the disk is a copy, with which the agent may refuse to start.
     pub is_copy: bool,
+    /// Whether the agent has to choose between two cards.
+    pub picks_address: bool,
     /// Its cloud, if the agent knows that.
     pub vendor: Option<Vendor>,
     /// The programs that use the agent.
@@ -220,12 +223,27 @@ pub struct Service {
 impl Service {
     /// Runs an agent and restarts it on failure.
     pub async fn supervise(self, process: Process) {
-        loop {
+        let mut config = loop {
             match configure(&self.role, self.host.ip, &self.proof) {
-                Some(config) => break process.set_config(config),
+                Some(config) => break config,
                 None => sleep(RESTART_AFTER / 4).await,
             }
+        };
+        let platform = self.role.security.as_ref().map(|it| it.platform());
+        let store = self.vendor.as_ref().map(|it| it.records().store.clone());
+        let io = self
+            .host
+            .discovery(platform.zip(self.proof.instance), store.unwrap_or_default());
+        let directory = Directory::new(self.vendor.iter().cloned().fold(io, Io::with_machines));
+        if self.picks_address {
+            let mut unset = config.clone();
+            (unset.picks_address, unset.advertise_addr) = (true, Ipv4Addr::UNSPECIFIED.into());
+            pick_address(&mut unset, &directory, &self.host)
+                .await
+                .unwrap();
+            config.advertise_addr = unset.advertise_addr;
         }
+        process.set_config(config);
         let mut restarted_at = None;
         loop {
             let disk = &self.host.disk;
@@ -233,14 +251,8 @@ impl Service {
                 || self.is_copy || disk.is_full() || disk.has_died() || self.clock.is_wrong();
             let was_excused = is_excused();
             let host = Arc::new(self.host.clone());
-            let platform = self.role.security.as_ref().map(|it| it.platform());
-            let store = self.vendor.as_ref().map(|it| it.records().store.clone());
-            let io = self
-                .host
-                .discovery(platform.zip(self.proof.instance), store.unwrap_or_default());
-            let io = self.vendor.iter().cloned().fold(io, Io::with_machines);
             let config = process.0.config.lock().unwrap().clone().unwrap();
-            match Agent::start_with(host, io, config).await {
+            match quorate_agent::start(host, directory.clone(), config).await {
                 Ok(agent) => {
                     Check::AgentStarts.count();
                     match self.run(agent, &process).await {

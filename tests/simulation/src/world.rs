@@ -270,6 +270,21 @@ impl World {
         }
     }
 
+    /// Lets time pass without checks. The computers after the first `servers` run only every 50 ms,
+    /// because waking hundreds at every tick would take most of the time.
+    pub fn run_fleet(&mut self, servers: usize, ms: u64) {
+        const CLIENT_TICK_MS: u64 = 50;
+        for _ in 0..ms / TICK_MS {
+            self.now += TICK_MS;
+            self.net.advance(self.now);
+            let runs_all = self.now.is_multiple_of(CLIENT_TICK_MS);
+            let count = if runs_all { usize::MAX } else { servers };
+            for computer in self.computers.iter_mut().take(count) {
+                computer.run(self.now);
+            }
+        }
+    }
+
     /// Restarts a computer whose disk has stopped in the middle of a write. What a kill leaves
     /// unsynced, a later power cut may still lose.
     fn crash(&mut self, at: usize) {

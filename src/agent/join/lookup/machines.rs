@@ -4,15 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use quorate_autojoin::bootstrap::machines::Addresses;
+use quorate_directory::{Observation, Verdict};
 use quorate_providers::{Answer, Fate, Host, Notes};
 
 use crate::membership::evidence::{Instance, Instances};
+
+/// A phrase such as `is stopped`, if the machine does not run but can be started again.
+fn why_stopped(instance: &quorate_providers::Instance) -> Option<String> {
+    let state = instance.state.as_deref()?;
+    (Verdict::of(Observation::Listed(instance)) == Verdict::Stopped).then(|| format!("is {state}"))
+}
 
 /// Takes the stopped machines out of the addresses to join, where each would cost a timeout.
 pub(super) fn drop_stopped(answer: &mut Answer) {
     let mut stopped = BTreeSet::new();
     for (instance, fate) in &mut answer.seen {
-        if let (Fate::Kept(contacts), Some(why)) = (&mut *fate, instance.why_stopped()) {
+        if let (Fate::Kept(contacts), Some(why)) = (&mut *fate, why_stopped(instance)) {
             stopped.extend(std::mem::take(contacts));
             *fate = Fate::Dropped(why);
         }
@@ -72,7 +79,7 @@ pub(super) fn by_label(
     for (instance, fate) in &answer.seen {
         let label = instance.label();
         let starting = starting.remove(&label);
-        let why_stopped = instance.why_stopped();
+        let why_stopped = why_stopped(instance);
         let port = match fate {
             Fate::Kept(contacts) => contacts.first().and_then(|contact| contact.port),
             _ if starting.is_some() || why_stopped.is_some() => instance.port,

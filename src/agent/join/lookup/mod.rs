@@ -3,7 +3,6 @@
 
 pub(super) mod announce;
 mod machines;
-mod rate_limit;
 pub(crate) mod wan;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,15 +18,13 @@ use quorate_autojoin::join::Cost;
 use quorate_autojoin::why::Gap;
 use quorate_base::host::lock;
 use quorate_base::types::{Address, chain};
-use quorate_config::DnsConfig;
+use quorate_config::{DnsConfig, Mode};
+use quorate_directory::{Asker, Directory};
 use quorate_providers::internal::{DnsError, plugins, redact};
-use quorate_providers::{
-    Answer, Contact, Host, Io, Kind, Notes, Query, ResolveError, Retry, Secret,
-};
+use quorate_providers::{Answer, Contact, Host, Kind, Notes, Query, ResolveError, Retry, Secret};
 use tokio::time::timeout;
 
 use crate::membership::evidence::Instances;
-use rate_limit::RateLimiter;
 
 /// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.
 const NAMES_AT_ONCE: usize = 16;
@@ -46,13 +43,11 @@ pub(crate) type HostList = BTreeSet<(Host, Option<u16>)>;
 /// Resolves join sources to addresses. Clones share their state.
 #[derive(Debug, Clone)]
 pub(crate) struct Lookup {
-    io: Arc<Io>,
-    rate_limiter: RateLimiter,
+    directory: Directory,
+    mode: Mode,
     /// The auto-detected settings, such as a cloud region, that have already been logged. This
     /// prevents every lookup from logging them again.
     logged: Arc<Mutex<BTreeSet<String>>>,
-    /// The notes of each query's last lookup, which also explain its answer when that is reused.
-    notes: Arc<Mutex<BTreeMap<String, Notes>>>,
     /// The port to use when an address has none. As in Consul, it is this agent's own gossip port.
     default_port: u16,
     /// The address that this agent advertises, whose family its peers share.
@@ -98,8 +93,6 @@ pub(crate) struct Listed {
     pub(crate) remedy: Option<String>,
     /// The query that `provider=auto` ran, without secrets.
     pub(crate) auto_query: Option<String>,
-    /// Whether the API throttled a call, although the lookup has a result.
-    pub(crate) was_throttled: bool,
 }
 
 /// A failed lookup.
@@ -158,13 +151,11 @@ impl Source {
 }
 
 impl Lookup {
-    /// Creates a resolver that makes its requests through `io`.
-    pub(crate) fn new(io: Io, default_port: u16) -> Self {
+    pub(crate) fn new(directory: Directory, mode: Mode, default_port: u16) -> Self {
         Self {
-            io: Arc::new(io),
-            rate_limiter: RateLimiter::default(),
+            directory,
+            mode,
             logged: Arc::default(),
-            notes: Arc::default(),
             default_port,
             own_ip: None,
             own_domains: Arc::default(),
@@ -199,7 +190,7 @@ impl Lookup {
     /// Resolves a host name. Many name servers fail only on the family that their network does not
     /// use. That is no gap if the name has addresses in this agent's family.
     async fn look_up(&self, name: &str) -> Result<Answer, ResolveError> {
-        let mut answer = quorate_providers::internal::lookup(name, &self.io).await?;
+        let mut answer = quorate_providers::internal::lookup(name, self.directory.io()).await?;
         let is_own_family =
             |ip: IpAddr| self.own_ip.is_some_and(|own| own.is_ipv4() == ip.is_ipv4());
         if ips(&answer).any(is_own_family) {
@@ -236,44 +227,50 @@ impl Lookup {
                 Box::pin(self.source(&Source::Query(query.into()), agents)).await
             }
             Source::Query(query) => {
-                let notes = Notes::default();
-                let outcome = if let Some(outcome) = self.rate_limiter.cached(query) {
-                    outcome
-                } else {
-                    let io = Io::clone(&self.io).with_notes(&notes);
-                    let outcome = quorate_providers::resolve(query, &io).await;
-                    self.log_detected(query, &notes);
-                    lock(&self.notes).insert(query.to_string(), notes.clone());
-                    self.rate_limiter.keep(query, agents, outcome)
-                };
-                let answer = outcome.map_err(|error| explain(&error))?;
-                let last = lock(&self.notes).get(&query.to_string()).cloned();
+                let (answer, notes) = self.answer(query, agents).await;
+                self.log_detected(query, &notes);
+                let answer = answer.map_err(|error| explain(&error))?;
                 Ok(Listed {
                     is_partial: !answer.is_complete() && source.cost() == Cost::Call,
-                    was_throttled: notes.was_throttled(),
-                    ..self.contacts(answer, &last.unwrap_or_default()).await
+                    ..self.contacts(answer, &notes).await
                 })
             }
         }
     }
 
+    /// The directory's answer. An error carries the time until the next call.
+    async fn answer(&self, query: &Query, agents: usize) -> (Result<Answer, ResolveError>, Notes) {
+        let asker = match self.mode {
+            Mode::Client => Asker::Client { members: agents },
+            Mode::Server => Asker::Server { servers: agents },
+        };
+        let turn = Box::pin(self.directory.list(query, asker)).await;
+        let Some(list) = turn.last else {
+            let error = ResolveError::new(Kind::Timeout, query.provider(), "resolve");
+            return (Err(error), Notes::default());
+        };
+        let answer = match list.answer.clone() {
+            Err(error) if !turn.next_in.is_zero() => Err(error.with_pause(turn.next_in)),
+            answer => answer,
+        };
+        (answer, list.notes.clone())
+    }
+
+    pub(crate) const fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
     /// Lets the next lookup of a source that calls an API return the last answer, if that was one.
     pub(crate) fn reuse(&self, source: &Source) {
         if let (Source::Query(query), Cost::Call) = (source, source.cost()) {
-            self.rate_limiter.reuse(query);
+            self.directory.reuse(query);
         }
-    }
-
-    /// Lifts the rate limit for lookups whose credentials were rejected by a cloud API. Those
-    /// lookups can then be retried immediately.
-    pub(crate) fn clear_auth_errors(&self) {
-        self.rate_limiter.clear_auth_errors();
     }
 
     /// The hosts and ports that a query lists, without DNS resolution; `None` on error.
     pub(crate) async fn hosts(&self, query: &Query) -> Option<HostList> {
-        let answer = quorate_providers::resolve(query, &self.io).await.ok()?;
-        Some(hosts(&answer))
+        let (answer, _) = self.answer(query, 1).await;
+        Some(hosts(&answer.ok()?))
     }
 
     /// Resolves one configured IP address or DNS name to socket addresses.
@@ -375,7 +372,6 @@ impl Lookup {
             hosts,
             why_empty,
             remedy,
-            was_throttled: notes.was_throttled(),
             auto_query: notes
                 .steps()
                 .iter()
@@ -451,7 +447,7 @@ mod tests {
     use quorate_providers::internal::{
         FakeDns, FakeFiles, Http, HttpError, Question, Record, RecordData, RecordKind, Request,
     };
-    use quorate_providers::{Environment, Reply};
+    use quorate_providers::{Environment, Io, Reply};
 
     use super::*;
 
@@ -472,7 +468,7 @@ mod tests {
             .with_failure(question(RecordKind::Aaaa));
         let files = FakeFiles::default().with("/list", "half.test\nwhole.test\n");
         let io = Io::new(Environment::fixed([]), dns).with_files(files);
-        let lookup = Lookup::new(io, 8301);
+        let lookup = Lookup::new(Directory::new(io), Mode::Server, 8301);
         let file = Query::parse("provider=file path=/list").unwrap();
         for (source, count, is_complete) in [
             (Source::Address("half.test".parse().unwrap()), 1, false),
@@ -497,7 +493,7 @@ mod tests {
     async fn unresolved_name_of_the_own_domain_has_its_remedy() {
         let io = Io::new(Environment::fixed([]), FakeDns::default());
         let config = quorate_config::testing::dev_config(&[]);
-        let lookup = Lookup::new(io, 8301).answering(&config.dns);
+        let lookup = Lookup::new(Directory::new(io), Mode::Server, 8301).answering(&config.dns);
         for (name, is_own) in [
             ("consul.service.consul", true),
             ("consul", false),
@@ -535,7 +531,7 @@ mod tests {
     async fn rejected_login_is_not_retried_before_reload_or_delay() {
         let api = Refusing::default();
         let io = Io::new(Environment::fixed([]), FakeDns::default()).with_http(api.clone());
-        let lookup = Lookup::new(io, 8301);
+        let lookup = Lookup::new(Directory::new(io), Mode::Server, 8301);
         let query = "provider=hetzner role=robot name=* robot_user=u robot_password=p";
         let source = Source::Query(Box::new(Query::parse(query).unwrap()));
         let calls = || *api.0.lock().unwrap();
@@ -545,46 +541,11 @@ mod tests {
             assert!(matches!(error.retry, Retry::After(_)), "{error:?}");
         }
         assert_eq!(calls(), 1);
-        lookup.clear_auth_errors();
+        lookup.directory().forget_refusals();
         drop(lookup.source(&source, 3).await);
         assert_eq!(calls(), 2);
         tokio::time::advance(Duration::from_mins(15)).await;
         drop(lookup.source(&source, 3).await);
         assert_eq!(calls(), 3);
-    }
-
-    /// An API that throttles its first call, and counts the calls.
-    #[derive(Debug, Clone, Default)]
-    struct Busy(Arc<Mutex<usize>>);
-
-    impl Http for Busy {
-        fn send(
-            &self,
-            _request: Request,
-        ) -> quorate_providers::BoxFuture<'_, Result<Reply, HttpError>> {
-            let mut calls = self.0.lock().unwrap();
-            *calls += 1;
-            let reply = Reply {
-                status: if *calls == 1 { 429 } else { 200 },
-                headers: reqwest::header::HeaderMap::new(),
-                body: br#"{"servers":[],"meta":{"pagination":{"next_page":null}}}"#.to_vec(),
-            };
-            Box::pin(std::future::ready(Ok(reply)))
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn throttling_is_reported_after_a_successful_retry_and_the_answer_can_be_reused() {
-        let api = Busy::default();
-        let io = Io::new(Environment::fixed([]), FakeDns::default()).with_http(api.clone());
-        let lookup = Lookup::new(io, 8301);
-        let query = Query::parse("provider=hetzner api_token=t").unwrap();
-        let source = Source::Query(Box::new(query));
-        assert!(lookup.source(&source, 1).await.unwrap().was_throttled);
-        assert!(!lookup.source(&source, 1).await.unwrap().was_throttled);
-        let calls = *api.0.lock().unwrap();
-        lookup.reuse(&source);
-        lookup.source(&source, 1).await.unwrap();
-        assert_eq!(*api.0.lock().unwrap(), calls);
     }
 }

@@ -108,9 +108,6 @@ impl WanLookup {
             if let Some(hosts) = detail.hosts {
                 self.files.note(source, hosts);
             }
-            if detail.was_throttled {
-                self.engine.note_throttled(source);
-            }
             self.errors.remove(&source);
             self.errors.extend(detail.error.map(|it| (source, it)));
         }

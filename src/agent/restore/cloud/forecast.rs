@@ -99,22 +99,13 @@ impl<'a> Forecast<'a> {
         let Self {
             components, stores, ..
         } = *self;
-        // A forecast is rare enough for every provider.
-        let mut pause = Duration::ZERO;
-        ask_cloud(components, stores, &manifest.servers, &mut pause).await?;
+        ask_cloud(components, stores, &manifest.servers).await?;
         // A server that is down is no leftover while it belongs to the cluster.
         let mut known = answering(components, &self.evidence);
         let servers = self.raft.status().peers;
         known.extend(servers.iter().map(|server| server.peer.rpc_addr.ip()));
-        let mut found = Leftovers::find(
-            components,
-            stores,
-            manifest,
-            &manifest.servers,
-            known,
-            &mut pause,
-        )
-        .await?;
+        let mut found =
+            Leftovers::find(components, stores, manifest, &manifest.servers, known).await?;
 
         self.silent_since
             .retain(|name, _| found.machines.contains(name));

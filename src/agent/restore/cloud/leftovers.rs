@@ -3,15 +3,14 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use quorate_autojoin::backup::{Manifest, Server};
 use quorate_base::types::{Member, MemberStatus, chain, short_list};
-use quorate_providers::{Host, Instance, ResolveError};
+use quorate_directory::{Observation, Verdict};
+use quorate_providers::{Host, Instance};
 use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 
-use crate::cloud::asked_pause;
 use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
@@ -25,35 +24,32 @@ pub(super) struct Leftovers {
 
 impl Leftovers {
     /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source
-    /// cannot list all machines. Raises `pause` to the time that the providers ask for before the next
-    /// lookup.
+    /// cannot list all machines.
     pub(super) async fn find(
         components: &Components,
         stores: &Stores,
         manifest: &Manifest,
         listed: &[Server],
         known: BTreeSet<IpAddr>,
-        pause: &mut Duration,
     ) -> Result<Self, String> {
-        let (io, mut instances) = (stores.io.clone().with_stopped_machines(), Vec::new());
-        for query in &stores.queries {
-            *pause = quorate_providers::pace(query).interval.max(*pause);
-            let mut unread = |error: &ResolveError| {
-                *pause = asked_pause(error).max(*pause);
-                format!("retry_join cannot list all machines: {}", chain(error))
-            };
-            let answer = quorate_providers::resolve(query, &io).await;
-            let answer = answer.map_err(|error| unread(&error))?;
-            if let Some(gap) = answer.gaps.first() {
-                return Err(unread(&gap.error));
-            }
-            instances.extend(answer.seen.into_iter().map(|(instance, _)| instance));
-        }
-        instances.retain(|instance| {
+        let may_hold_data = |instance: &&Instance| {
             let mut hosts = instance.addresses.iter().map(|address| &address.host);
-            instance.dropped.is_none()
+            !Verdict::of(Observation::Listed(instance)).is_gone()
                 && !hosts.any(|host| matches!(host, Host::Ip(ip) if known.contains(ip)))
-        });
+        };
+        let mut machines = Vec::new();
+        for query in &stores.queries {
+            let list = components.directory.new_list(query).await;
+            if let Some(error) = list.error() {
+                return Err(format!(
+                    "retry_join cannot list all machines: {}",
+                    chain(error)
+                ));
+            }
+            let seen = list.answer.iter().flat_map(|answer| &answer.seen);
+            let instances = seen.map(|(instance, _)| instance);
+            machines.extend(instances.filter(may_hold_data).map(Instance::label));
+        }
         let is_unlisted = |member: &&Member| {
             let role = member.says.server();
             // The manifest of a lost cluster lists only its survivors.
@@ -68,7 +64,7 @@ impl Leftovers {
             members: unlisted
                 .map(|member| member.says.name.to_string())
                 .collect(),
-            machines: instances.iter().map(Instance::label).collect(),
+            machines,
         })
     }
 

@@ -12,16 +12,15 @@ use std::time::Duration;
 
 use quorate_autojoin::backup::observed::CloudReport;
 use quorate_autojoin::backup::{Manifest, Server};
-use quorate_autojoin::cloud::{CONFIRMATION, Report};
 use quorate_base::host::lock;
 use quorate_base::types::{chain, short_list};
+use quorate_directory::{CONFIRMATION, Verdict};
 use quorate_providers::{MachineId, OwnCloud};
 use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use self::leftovers::{Leftovers, answering};
-use crate::cloud::{asked_pause, report};
 use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
@@ -35,8 +34,6 @@ pub(super) struct Witness<'a> {
     evidence: watch::Receiver<Evidence>,
     /// The servers that were all gone in each round since that time.
     gone: Option<(Vec<Server>, Instant)>,
-    /// The last report, and when the cloud allows the next question.
-    last: Option<(CloudReport, Instant)>,
 }
 
 impl<'a> Witness<'a> {
@@ -50,7 +47,6 @@ impl<'a> Witness<'a> {
             stores,
             evidence,
             gone: None,
-            last: None,
         }
     }
 
@@ -61,36 +57,10 @@ impl<'a> Witness<'a> {
 
     /// Asks about these `servers` of the manifest's cluster, no more often than the cloud allows.
     pub(super) async fn report(&mut self, manifest: &Manifest, servers: &[Server]) -> CloudReport {
-        if let Some((last, next)) = self
-            .last
-            .as_ref()
-            .filter(|(_, next)| Instant::now() < *next)
-        {
-            // An obstacle may be repeated, but only a new answer may lead to a restore.
-            if matches!(
-                last,
-                CloudReport::Unknown(_) | CloudReport::OtherMachines(_)
-            ) {
-                return last.clone();
-            }
-            sleep_until(*next).await;
-        }
-        let mut pause = Duration::ZERO;
-        let report = self.ask(manifest, servers, &mut pause).await;
-        self.last = Some((report.clone(), Instant::now() + pause));
-        report
-    }
-
-    async fn ask(
-        &mut self,
-        manifest: &Manifest,
-        servers: &[Server],
-        pause: &mut Duration,
-    ) -> CloudReport {
         let before = self.gone.take();
         let before = before.filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
         let (mut lag, existing) =
-            match Box::pin(ask_cloud(self.components, self.stores, servers, pause)).await {
+            match Box::pin(ask_cloud(self.components, self.stores, servers)).await {
                 Ok(answer) => answer,
                 Err(why) => return CloudReport::Unknown(why),
             };
@@ -98,7 +68,8 @@ impl<'a> Witness<'a> {
         if !existing.is_empty() {
             let existing = short_list(existing);
             return CloudReport::Exists(format!(
-                "these machines still exist, running or stopped: {existing}"
+                "these machines still exist, running or stopped: {existing} (one that runs may lack \
+                 the tag that retry_join searches for)"
             ));
         }
         if manifest.has_old_machines
@@ -117,14 +88,7 @@ impl<'a> Witness<'a> {
         if !has_quorum {
             let listed = [servers, &manifest.servers].concat();
             let known = answering(self.components, &self.evidence);
-            let found = Leftovers::find(
-                self.components,
-                self.stores,
-                manifest,
-                &listed,
-                known,
-                pause,
-            );
+            let found = Leftovers::find(self.components, self.stores, manifest, &listed, known);
             let found = Box::pin(found).await;
             if let Some(why) = found.map_or_else(Some, |found| found.obstacle()) {
                 return CloudReport::OtherMachines(why);
@@ -139,13 +103,11 @@ impl<'a> Witness<'a> {
     }
 }
 
-/// Returns for how long the cloud may deny a machine that exists, and the machines that it lists.
-/// Sets `pause` if the cloud asks for one.
+/// Returns for how long the cloud has to repeat that the machines are gone, and the machines that it lists.
 async fn ask_cloud(
     components: &Components,
     stores: &Stores,
     servers: &[Server],
-    pause: &mut Duration,
 ) -> Result<(Duration, Vec<String>), String> {
     if servers.is_empty() {
         return Ok((Duration::ZERO, Vec::new()));
@@ -166,35 +128,27 @@ async fn ask_cloud(
     if own.id.is_empty() {
         return Err("this server has not learnt its own machine yet".to_owned());
     }
-    // The answer about this running machine shows whether the cloud's answers can be trusted.
-    let mut machines = vec![own.clone()];
+    let mut machines = Vec::new();
     for Server { name, machine, .. } in servers {
         let machine = machine.clone().filter(|it| it.cloud == cloud.name());
         let it = machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
         let (scope, id) = (it.scope, it.id);
         machines.push(MachineId { scope, id });
     }
-    components.machine.take_turn().await;
-    let answers = cloud.states(&own, &machines).await;
-    let answers = answers
-        .inspect_err(|error| *pause = asked_pause(error))
-        .map_err(unasked)?;
-    let split = answers
-        .split_first()
-        .filter(|it| it.1.len() == servers.len());
-    let (own, answers) = split.ok_or("the cloud's answer is incomplete")?;
+    let findings = components.directory.verdicts(&cloud, &own, &machines).await;
+    let findings = findings.map_err(unasked)?;
     let (mut longest, mut existing) = (Duration::ZERO, Vec::new());
-    for ((server, answer), machine) in servers.iter().zip(answers).zip(machines.iter().skip(1)) {
-        match (report(answer, own), answer.as_ref().and(own.as_ref())) {
-            (Report::Gone { lag }, _) => longest = longest.max(lag),
-            (Report::Exists, _) => existing.push(format!("{} ({})", server.name, machine.id)),
-            (Report::Unknown, Err(error)) => {
-                let (name, error) = (&server.name, chain(error));
+    for ((server, finding), machine) in servers.iter().zip(findings).zip(machines) {
+        match (finding.verdict, finding.error) {
+            (Verdict::Gone(witness), _) => longest = longest.max(witness.confirmation()),
+            (Verdict::Unknown, Some(error)) => {
+                let (name, error) = (&server.name, chain(&error));
                 return Err(format!("the cloud cannot tell for {name}: {error}"));
             }
-            (Report::Unknown, Ok(_)) => {
+            (Verdict::Unknown, None) => {
                 return Err("the cloud also denies this server's own machine".to_owned());
             }
+            _ => existing.push(format!("{} ({})", server.name, machine.id)),
         }
     }
     Ok((longest, existing))

@@ -209,7 +209,7 @@ impl Engine {
             source.activity = Activity::Idle;
             return;
         }
-        let window = budget.map_or(window, |budget| budget.stretch(source, window));
+        let window = budget.map_or(window, |budget| budget.stretch(window));
         let token = source.token();
         source.activity = Activity::Sleeping { attempt, token };
         actions.push(Action::Sleep { token, window });

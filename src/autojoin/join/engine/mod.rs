@@ -125,14 +125,6 @@ impl Engine {
         self.budget.is_some_and(|budget| budget.is_shared())
     }
 
-    /// Records that the API throttled a lookup, whatever its result. A client then waits longer
-    /// between all its attempts, until it finds a leader.
-    pub fn note_throttled(&mut self, id: SourceId) {
-        if let Some(source) = self.sources.get_mut(usize::from(id.0)) {
-            source.throttled = source.throttled.saturating_add(1);
-        }
-    }
-
     /// Handles an event and returns the actions to perform.
     #[must_use]
     pub fn handle(mut self, event: Event) -> (Self, Actions) {
@@ -217,7 +209,6 @@ impl Engine {
         self.is_leader_known = true;
         for source in &mut self.sources {
             source.stop_fast_retries();
-            source.throttled = 0;
         }
     }
 

@@ -13,6 +13,7 @@ type PendingSleep = (u64, usize, Option<SourceId>, u64);
 /// Clients whose API lists one server, which does not answer.
 struct Fleet {
     engines: Vec<Engine>,
+    paces: Vec<Pace>,
     now_ms: u64,
     asleep: BTreeSet<PendingSleep>,
     /// When each lookup was made.
@@ -27,6 +28,7 @@ impl Fleet {
         let engine = engine(&vec![Cost::Call; sources], 0).of_client(has_stored);
         Self {
             engines: vec![engine; clients],
+            paces: vec![Pace::default(); clients],
             now_ms: 0,
             asleep: BTreeSet::new(),
             lookups: Vec::new(),
@@ -67,20 +69,33 @@ impl Fleet {
     fn perform(&mut self, at: usize, actions: Actions) {
         for action in actions {
             match action {
-                Action::Resolve { source, token } if self.is_throttled() => {
-                    self.engines[at].note_throttled(source);
+                Action::Resolve { token, .. } if self.is_throttled() => {
+                    self.note_throttling(at);
                     self.happens(at, unresolved(token, Retry::Backoff));
                 }
                 Action::Resolve { token, .. } => self.happens(at, found(token, &["10.0.0.1"])),
                 Action::Join { token, .. } => self.happens(at, join_failed(token)),
                 Action::Sleep { token, window } => {
-                    let due = self.now_ms + self.draw(window);
+                    // Attempts within the pause get the directory's last list, and cost no lookup.
+                    let pause = self.paces[at].pause(Asker::Client { members: 1 });
+                    let pause_ms = u64::try_from(pause.as_millis()).unwrap();
+                    let due = self.now_ms + self.draw(window).max(pause_ms);
                     self.asleep.insert((due, at, token.source, token.number));
                 }
                 Action::Notice(_) => {}
                 Action::GiveUp => panic!("the engine gave up"),
             }
         }
+    }
+
+    fn note_throttling(&mut self, at: usize) {
+        let [from, to] = [500, 1_500].map(Duration::from_millis);
+        let jitter = Duration::from_millis(self.draw(Window { from, to })).as_secs_f64();
+        self.paces[at].note(Call {
+            was_throttled: true,
+            jitter,
+            ..Call::default()
+        });
     }
 
     /// Counts a lookup. The quota is 20 a second, and 100 at once.
@@ -196,15 +211,12 @@ fn throttling_brings_clients_that_know_nobody_below_the_quota() {
         counts[10..].iter().sum::<usize>() < 20 * 1_200,
         "{counts:?}"
     );
-    fleet.all(&[Event::Met, Event::LeaderKnown]);
-    assert_eq!(fleet.engines[0].sources()[0].throttled, 0);
 }
 
 #[test]
 fn servers_are_not_slowed() {
     let mut server = resting();
     assert_eq!(server.set_members(5_000), NOTHING);
-    server.note_throttled(A);
     let (server, actions) = server.handle(Event::LeaderLost);
     assert_eq!(actions, [woken(Waker::LeaderLost), resolve(A, 2)]);
     let (_, actions) = server.handle(unresolved(work(A, 2), Retry::Backoff));

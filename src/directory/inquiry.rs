@@ -1,32 +1,16 @@
-//! Which failed members the leader asks its cloud about, how often, and when it believes that one
-//! is gone.
+//! Which failed members the leader asks about next, and when it believes that one is gone. It does no
+//! I/O, and times are readings of one monotonic clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_base::types::NodeId;
 
-/// The pause between two rounds. A round has a fixed size, so the load on the cloud does not grow
-/// with the number of failed members.
-pub const ROUND_PAUSE: Duration = Duration::from_secs(5);
-/// After failed rounds, the pause doubles up to this.
-const PAUSE_MAX: Duration = Duration::from_secs(40);
-/// A machine is gone once two answers say so that are this far apart, with no other between them.
-pub const CONFIRMATION: Duration = Duration::from_secs(10);
+use crate::{CONFIRMATION, Verdict};
+
 /// A member that has been failed for this long is probably stopped, and is asked about less often.
 const RECENT: Duration = Duration::from_mins(5);
 const LATER_INTERVAL: Duration = Duration::from_secs(30);
-
-/// What the cloud has said about one machine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Report {
-    Exists,
-    /// For up to `lag`, the cloud may say this of a machine that exists.
-    Gone {
-        lag: Duration,
-    },
-    Unknown,
-}
 
 #[derive(Debug, Clone, Copy)]
 struct Failed {
@@ -41,8 +25,6 @@ struct Failed {
 #[derive(Debug, Default)]
 pub struct Inquiry {
     failed: BTreeMap<NodeId, Failed>,
-    next_round: Duration,
-    pause: Duration,
 }
 
 impl Inquiry {
@@ -56,7 +38,7 @@ impl Inquiry {
                 due: Duration::ZERO,
                 gone_since: None,
             };
-            let kept = known.filter(|it| it.generation == generation);
+            let kept = known.filter(|member| member.generation == generation);
             self.failed.insert(node, kept.unwrap_or(new));
         }
     }
@@ -65,47 +47,44 @@ impl Inquiry {
     pub fn failed(&self, now: Duration) -> impl Iterator<Item = (NodeId, Duration)> {
         self.failed
             .iter()
-            .map(move |(node, it)| (*node, now.saturating_sub(it.since)))
+            .map(move |(node, member)| (*node, now.saturating_sub(member.since)))
     }
 
-    /// The members for the next round, the most urgent first. Empty until that round is due.
+    /// The members for the next round, the most urgent first.
     pub fn due(&self, now: Duration) -> Vec<NodeId> {
-        let is_due = |(_, it): &(&NodeId, &Failed)| now >= self.next_round.max(it.due);
+        let is_due = |(_, member): &(&NodeId, &Failed)| now >= member.due;
         let mut due: Vec<_> = self.failed.iter().filter(is_due).collect();
         // Members that have been stopped for days must not hold up a confirmation.
-        let is_confirming =
-            |it: &Failed| it.gone_since.is_some_and(|at| it.due <= at + CONFIRMATION);
-        due.sort_by_key(|(_, it)| (!is_confirming(it), it.due));
+        let is_confirming = |member: &Failed| {
+            member
+                .gone_since
+                .is_some_and(|at| member.due <= at + CONFIRMATION)
+        };
+        due.sort_by_key(|(_, member)| (!is_confirming(member), member.due));
         due.into_iter().map(|(node, _)| *node).collect()
     }
 
-    /// Ends a round. `failure` holds the pause that the cloud has asked for, if the round failed.
-    pub fn end_round(&mut self, now: Duration, failure: Option<Duration>) {
-        self.pause = failure.map_or(ROUND_PAUSE, |_| {
-            (self.pause.max(ROUND_PAUSE) * 2).min(PAUSE_MAX)
-        });
-        self.next_round = now + self.pause.max(failure.unwrap_or_default());
-    }
-
     /// Takes an answer. Returns whether the member's machine is now known to be gone.
-    pub fn is_gone_after(&mut self, now: Duration, node: NodeId, report: Report) -> bool {
-        let Some(it) = self.failed.get_mut(&node) else {
+    pub fn is_gone_after(&mut self, now: Duration, node: NodeId, verdict: Verdict) -> bool {
+        let Some(member) = self.failed.get_mut(&node) else {
             return false;
         };
-        let is_first_sign = it.gone_since.is_none() && matches!(report, Report::Gone { .. });
-        let is_soon = is_first_sign || now < it.since + RECENT;
-        it.due = now
+        let is_first_sign = member.gone_since.is_none() && verdict.is_gone();
+        let is_soon = is_first_sign || now < member.since + RECENT;
+        member.due = now
             + if is_soon {
                 CONFIRMATION
             } else {
                 LATER_INTERVAL
             };
-        match report {
-            Report::Gone { lag } => {
-                return now >= *it.gone_since.get_or_insert(now) + lag.max(CONFIRMATION);
+        match verdict {
+            Verdict::Gone(witness) => {
+                return now >= *member.gone_since.get_or_insert(now) + witness.confirmation();
             }
-            Report::Exists => it.gone_since = None,
-            Report::Unknown => {}
+            Verdict::Unknown => {}
+            Verdict::Runs | Verdict::Starts | Verdict::Stopped | Verdict::Exists => {
+                member.gone_since = None;
+            }
         }
         false
     }
@@ -114,10 +93,9 @@ impl Inquiry {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Witness;
 
-    const GONE: Report = Report::Gone {
-        lag: Duration::ZERO,
-    };
+    const GONE: Verdict = Verdict::Gone(Witness::List);
     const NODE: NodeId = NodeId::new(1);
 
     const fn at(seconds: u64) -> Duration {
@@ -126,14 +104,14 @@ mod tests {
 
     #[test]
     fn machine_is_gone_only_after_two_answers_that_are_far_enough_apart() {
-        type Answers<'a> = &'a [(u64, Report)];
-        let lagging = Report::Gone { lag: at(300) };
+        type Answers<'a> = &'a [(u64, Verdict)];
+        let lagging = Verdict::Gone(Witness::Cloud { lag: at(300) });
         let rows: [(Answers<'_>, bool); 7] = [
             (&[(0, GONE), (9, GONE)], false),
             (&[(0, GONE), (10, GONE)], true),
-            (&[(0, GONE), (10, Report::Exists), (20, GONE)], false),
-            (&[(0, GONE), (10, Report::Unknown)], false),
-            (&[(0, GONE), (10, Report::Unknown), (20, GONE)], true),
+            (&[(0, GONE), (10, Verdict::Exists), (20, GONE)], false),
+            (&[(0, GONE), (10, Verdict::Unknown)], false),
+            (&[(0, GONE), (10, Verdict::Unknown), (20, GONE)], true),
             (&[(0, lagging), (299, lagging)], false),
             (&[(0, lagging), (300, lagging)], true),
         ];
@@ -161,33 +139,16 @@ mod tests {
 
     #[test]
     fn ten_thousand_stopped_machines_do_not_delay_a_terminated_one() {
-        let (mut inquiry, mut rounds) = (Inquiry::default(), 0);
+        let mut inquiry = Inquiry::default();
         (2..10_002).for_each(|n| inquiry.note(at(0), NodeId::new(n), Some(1)));
-        let removed = (0..2_000).find(|&now| {
+        let removed = (0..2_000).step_by(5).find(|&now| {
             inquiry.note(at(now), NODE, (now >= 1_500).then_some(1));
             let asked: Vec<_> = inquiry.due(at(now)).into_iter().take(39).collect();
-            if !asked.is_empty() {
-                rounds += 1;
-                inquiry.end_round(at(now), None);
-            }
-            let report = |node| if node == NODE { GONE } else { Report::Exists };
+            let report = |node| if node == NODE { GONE } else { Verdict::Exists };
             asked
                 .into_iter()
                 .any(|it| inquiry.is_gone_after(at(now), it, report(it)))
         });
-        assert_eq!((removed, rounds), (Some(1_510), 303));
-    }
-
-    #[test]
-    fn failed_rounds_come_further_apart_and_honour_the_clouds_pause() {
-        let mut inquiry = Inquiry::default();
-        inquiry.note(at(0), NODE, Some(1));
-        let pauses = [Some(0), Some(0), Some(0), Some(0), Some(600), None].map(|failure| {
-            inquiry.end_round(at(0), failure.map(at));
-            (0..1_000)
-                .find(|now| !inquiry.due(at(*now)).is_empty())
-                .unwrap()
-        });
-        assert_eq!(pauses, [10, 20, 40, 40, 600, 5]);
+        assert_eq!(removed, Some(1_510));
     }
 }
