@@ -166,10 +166,8 @@ impl Issuer {
     async fn free_name(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
         self.revoke(server, name).await?;
         let state = self.raft.shared_state();
-        let freeing = state
-            .enrolment()
-            .record(name)
-            .and_then(Replacement::freeing);
+        let revoked = state.enrolment().record(name).filter(|old| old.is_revoked);
+        let freeing = revoked.and_then(Replacement::freeing);
         let freeing = freeing.ok_or_else(|| invalid("the record was changed meanwhile"))?;
         let renamed = json!(freeing.admission.record.name);
         let change = Change::Replace(Box::new(freeing));

@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER;
 use quorate_api::enrolment::Operation;
+use quorate_api::login::Failure;
 use quorate_base::acl::{self, ApiCaller, Body, Level, Object, Resource};
 use quorate_base::log::info;
 use quorate_base::tls::sha256;
 use quorate_base::types::{Announcement, Health, JoinTokenText, MemberStatus, NodeId, NodeName};
 use quorate_state::enrolment::{
-    Admission, Basis, Change, Contact, ContactStatus, Digest, Method, Replacement, refusal,
+    Basis, Change, Contact, ContactStatus, Digest, Method, Replacement, refusal,
 };
 use quorate_state::{Applied, SERF_HEALTH};
 
-use super::decide::{Admitted, Candidate, Decision, Evidence, Grants, Holder, Lists, Refusal};
+use super::decide::{Admitted, Candidate, Claim, Holder, Lists, Refusal, Rule, Step};
 use super::inventory::{Reader, Turn};
-use super::issuer::{Caller, JOINING_MS, check_form};
-use super::message::{Proof, Request};
+use super::issuer::{JOINING_MS, check_form};
+use super::message::{Caller, Proof, Request};
 use super::remedy::{self, not_enabled};
 use super::response::Reply;
 use super::room::make_room;
@@ -32,23 +33,12 @@ impl Issuer {
         caller: &Caller,
     ) -> Result<Reply, Denial> {
         check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
-        let mut decision = Box::pin(self.decide(server, request, challenge, caller)).await?;
-        if self.is_server(request.name.as_str()) {
-            let remedy = "Set another `node_name` on the client, and restart it.";
-            return Err(refused("a server has this name").with_remedy(remedy));
-        }
+        let replacement = Box::pin(self.decide(server, request, challenge, caller)).await?;
+        self.end_meeting(server, caller).await;
         let state = self.raft.shared_state();
-        let is_new = !decision.replaced.is_empty()
+        let is_new = !replacement.replaced.is_empty()
             || state.enrolment().record(request.name.as_str()).is_none();
-        if let Some(owner) = decision.superseded.take()
-            && let Some(kept) = owner.superseded()
-        {
-            decision.replaced.retain(|record| *record != owner);
-            let renaming = Replacement::without_node(kept, vec![owner]);
-            self.commit(server, Change::Replace(renaming.into()))
-                .await?;
-        }
-        let change = self.change_for(server, decision, request, caller)?;
+        let change = self.change_for(server, replacement, request, caller)?;
         let ca = self.active_ca(server).await?;
         self.commit(server, change).await?;
         if is_new {
@@ -57,29 +47,31 @@ impl Issuer {
         self.grant(request, &ca)
     }
 
-    pub(super) async fn commit(&self, server: &impl Server, change: Change) -> Result<(), Denial> {
+    async fn commit(&self, server: &impl Server, change: Change) -> Result<(), Denial> {
         match self.change(server, change).await? {
             Applied::Refused(reason) => Err(refused(reason)),
             _ => Ok(()),
         }
     }
 
-    /// Verifies the proof, and reads the lists that the decision asks for.
+    /// Verifies the proof, reads the lists that the decision asks for, and frees names on its way.
     async fn decide(
         &self,
         server: &impl Server,
         request: &Request,
         challenge: &[u8; 32],
         caller: &Caller,
-    ) -> Result<Decision, Denial> {
+    ) -> Result<Replacement, Denial> {
         let policy = self.policy.current();
+        let state = self.raft.shared_state();
+        let granted = state.granted(request.name.as_str()).cloned();
         let candidate = Candidate {
             name: &request.name,
             key: &request.public_key,
             address: caller.addr.ip().to_canonical(),
             former_key: caller.former_key.as_deref(),
             former_name: caller.former_name.as_ref(),
-            is_renamed: self.is_renamed(caller),
+            granted: &granted.unwrap_or_default(),
             has_met_owner: self.has_met_owner(request),
             origin: self.origin(request, &self.gossip.own()),
             now_ms: self.clock.now_ms(),
@@ -88,29 +80,34 @@ impl Issuer {
         let refuse = |refusal: &Refusal| remedy::refuse(refusal, request, caller, &policy);
         let (mut lists, mut turns) = (Lists::new(), BTreeMap::<String, Turn>::new());
         let is_renewal = {
-            let state = self.raft.shared_state();
             let situation = policy.situation(&state, &lists, &holder);
             // Before the proof, because a rule would offer a new name once its platform calls it otherwise.
             situation.check_keys(&candidate).map_err(|it| refuse(&it))?;
             situation.renewable(&candidate).is_some()
         };
-        let evidence = self.verify(server, request, challenge, is_renewal).await?;
+        let claim = self.verify(server, request, challenge, is_renewal).await?;
         loop {
             let state = self.raft.shared_state();
             let decided = policy
                 .situation(&state, &lists, &holder)
-                .admit(&candidate, evidence.clone());
+                .admit(&candidate, claim.as_ref());
             let refusal = match decided {
-                Ok(decision) => return Ok(decision),
+                Ok(_) if self.is_server(request.name.as_str()) => {
+                    let remedy = "Set another `node_name` on the client, and restart it.";
+                    return Err(refused("a server has this name").with_remedy(remedy));
+                }
+                Ok(Step::Admit(replacement)) => return Ok(replacement),
+                Ok(Step::FreeName(freeing)) => {
+                    let member = freeing.admission.record.name.clone();
+                    self.commit(server, Change::Replace(freeing.into())).await?;
+                    info!(target: "agent.server", %member, "a record has given up its name");
+                    continue;
+                }
                 Err(refusal) => refusal,
             };
             let Refusal::NoList(group) = &refusal else {
-                let given_up = policy
-                    .situation(&state, &lists, &holder)
-                    .given_up(&candidate, &evidence, &refusal)
-                    .cloned();
-                if let Some(old) = given_up {
-                    self.give_up(server, &old).await?;
+                if refusal.awaits_name() {
+                    self.end_meeting(server, caller).await;
                 } else if refusal == Refusal::Stored(refusal::NAME_IN_USE) {
                     self.meet_owner(server, request).await;
                 }
@@ -141,13 +138,14 @@ impl Issuer {
         }
     }
 
+    /// The inner error is that of a token which does not work. An enrolled node may not need one.
     async fn verify(
         &self,
         server: &impl Server,
         request: &Request,
         challenge: &[u8; 32],
         is_renewal: bool,
-    ) -> Result<Evidence, Denial> {
+    ) -> Result<Result<Claim, Refusal>, Denial> {
         let (name, policy) = (request.name.as_str(), self.policy.current());
         let admitted = match &request.proof {
             Proof::AclToken(token) if policy.settings.auto_encrypt.allow_tls => {
@@ -171,42 +169,45 @@ impl Issuer {
                 self.verify_anywhere(server, proof).await?
             }
             Proof::IntroToken(jwt) if !is_renewal => policy.rules.check_intro(jwt, name).await?,
-            Proof::IntroToken(_) | Proof::Key => return Ok(Evidence::Nothing(Refusal::NoToken)),
-            Proof::JoinToken(secret) => return Ok(self.verify_token(secret, name, &policy)),
+            Proof::IntroToken(_) | Proof::Key => return Ok(Err(Refusal::NoToken)),
+            Proof::JoinToken(secret) => {
+                return Ok(self.rule_of_token(secret, name, &policy).map(Claim::from));
+            }
         };
-        Ok(Evidence::Verified(admitted))
+        let changed = || Failure::Unavailable("the rules were changed meanwhile".to_owned());
+        let rule = policy
+            .rule_set
+            .of(&admitted.method)
+            .ok_or_else(changed)?
+            .clone();
+        Ok(Ok(Claim { rule, admitted }))
     }
 
-    fn verify_token(&self, secret: &[u8; 32], name: &str, policy: &Policy) -> Evidence {
+    fn rule_of_token(
+        &self,
+        secret: &[u8; 32],
+        name: &str,
+        policy: &Policy,
+    ) -> Result<Rule, Refusal> {
         let (digest, state) = (sha256(secret), self.raft.shared_state());
-        if let Some(group) = policy.group_of(&digest) {
-            return Evidence::Group(group.to_owned());
+        if let Some(rule) = policy.rule_set.of_token(&digest) {
+            return Ok(rule.clone());
         }
         let mut keys = self.token_keys(digest).into_iter();
-        let refusal = match keys.find(|key| state.enrolment().has_token(key)) {
-            None if !JoinTokenText::is_marked(secret) => Refusal::UnknownToken(digest),
-            _ if !policy.settings.secure_join.allow_tokens => Refusal::Stored(refusal::TOKENS_OFF),
-            None => Refusal::Stored(refusal::TOKEN_UNKNOWN),
-            Some(key)
-                if let Err(reason) =
-                    state
-                        .enrolment()
-                        .check_token(&key, name, self.clock.now_ms()) =>
-            {
-                Refusal::Stored(reason)
-            }
-            Some(key) => {
-                let record = state.enrolment().record(name);
-                let granted = record.and_then(|record| state.granted(record, Basis::Record));
-                let grants = if state.granted_by(&key) == granted {
-                    Grants::Same
-                } else {
-                    Grants::Other
-                };
-                return Evidence::JoinToken(key, grants);
-            }
-        };
-        Evidence::Nothing(refusal)
+        let key = keys.find(|key| state.enrolment().has_token(key));
+        if key.is_none() && !JoinTokenText::is_marked(secret) {
+            return Err(Refusal::UnknownToken(digest));
+        }
+        if !policy.settings.secure_join.allow_tokens {
+            return Err(Refusal::Stored(refusal::TOKENS_OFF));
+        }
+        let key = key.ok_or(Refusal::Stored(refusal::TOKEN_UNKNOWN))?;
+        let verdict = state
+            .enrolment()
+            .check_token(&key, name, self.clock.now_ms());
+        verdict.map_err(Refusal::Stored)?;
+        let rights = state.granted_by(&key).cloned().unwrap_or_default();
+        Ok(Rule::of_join_token(key, rights))
     }
 
     /// The keys under which a join token with this digest counts, starting with that for a new token.
@@ -219,65 +220,41 @@ impl Issuer {
     fn change_for(
         &self,
         server: &impl Server,
-        decision: Decision,
+        mut replacement: Replacement,
         request: &Request,
         caller: &Caller,
     ) -> Result<Change, Denial> {
-        let Decision {
-            record,
-            basis,
-            mut replaced,
-            ..
-        } = decision;
-        let (state, now_ms) = (self.raft.shared_state(), record.renewed_ms);
+        let (state, policy) = (self.raft.shared_state(), self.policy.current());
         let holder = |name: &NodeName| self.holder(name, request, caller);
+        let (admission, replaced) = (&mut replacement.admission, &mut replacement.replaced);
+        let (record, basis) = (&admission.record, admission.basis);
+        let now_ms = record.renewed_ms;
         let has_token = record.method != Method::AutoEncrypt
             && server.authorize(&ApiCaller::default())?.is_enforced();
-        let token = has_token.then(|| node_token(request, self.links_for(&record, basis), now_ms));
+        admission.token =
+            has_token.then(|| node_token(request, self.links_for(record, basis), now_ms));
+        admission.is_name_in_use = holder(&request.name) == Holder::Other;
         if replaced.is_empty() && state.enrolment().record(request.name.as_str()).is_none() {
-            replaced = make_room(state.enrolment(), &record, holder);
+            *replaced = make_room(state.enrolment(), record, holder);
         }
-        let is_name_in_use = holder(&request.name) == Holder::Other;
-        let admission = Admission {
-            record,
-            basis,
-            token,
-            is_name_in_use,
-        };
         // A stranger must not be able to fill the log with refusals.
-        let checked = state.enrolment().without(&replaced).check(&admission);
-        checked.map_err(|reason| {
-            remedy::refuse(
+        if let Err(reason) = state.enrolment().without(replaced).check(admission) {
+            return Err(remedy::refuse(
                 &Refusal::Stored(reason),
                 request,
                 caller,
-                &self.policy.current(),
-            )
-        })?;
-        let server_cas = self.server_cas();
-        let replacement = Box::new(Replacement {
-            admission,
-            replaced,
-            server_cas,
-        });
+                &policy,
+            ));
+        }
+        replacement.server_cas = self.server_cas();
         let earlier = state.contact(request.name.as_str());
         let checked_ms = (basis != Basis::Record).then_some(now_ms);
         let contact = contact(request, caller, earlier, checked_ms);
         Ok(Change::ReplaceWithContact(
-            replacement,
+            replacement.into(),
             request.node_id,
             contact,
         ))
-    }
-
-    /// See [`Candidate::is_renamed`].
-    fn is_renamed(&self, caller: &Caller) -> bool {
-        let state = self.raft.shared_state();
-        let former = caller
-            .former_name
-            .as_ref()
-            .and_then(|name| state.contact(name.as_str()));
-        former.is_some_and(|former| caller.has_addresses_of(former))
     }
 
     /// The name under which a renamed machine can go on, because its join token is spent. A copy of a
@@ -286,7 +263,7 @@ impl Issuer {
         let state = self.raft.shared_state();
         let former = state
             .enrolment()
-            .of_key(caller.former_key.as_ref()?)
+            .with_key_or_instance(caller.former_key.as_ref()?, "")
             .next()?;
         let is_free = self.holder(&former.name, request, caller) == Holder::Nobody;
         let is_valid = former.method == Method::JoinToken

@@ -9,7 +9,7 @@ use quorate_api::NodeError;
 use quorate_base::host::lock;
 use quorate_base::log::{debug, info};
 use quorate_base::tls::{Registry, Step, sha256};
-use quorate_base::types::{MemberStatus, NodeId, NodeName, Warning};
+use quorate_base::types::{NodeId, NodeName, Warning};
 use quorate_state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record};
 use quorate_state::releases::V0_9;
 use quorate_state::{Command, Deregistration, State};
@@ -199,13 +199,8 @@ impl Issuer {
     /// The running nodes that were not given all of this server's CAs.
     pub fn nodes_lacking(&self) -> Vec<NodeName> {
         let (state, cas) = (self.raft.shared_state(), self.server_cas());
-        let roster = self.gossip.roster();
-        let alive = roster.iter().filter(|it| it.status == MemberStatus::Alive);
-        let records = alive.filter_map(|it| state.enrolment().record(it.says.name.as_str()));
-        let lacking = records.filter(|it| lacks_ca(&state, it, &cas));
-        let mut names: Vec<_> = lacking.map(|it| it.name.clone()).collect();
-        names.sort();
-        names
+        let lacking = self.running(&state, |record| lacks_ca(&state, record, &cas));
+        lacking.iter().map(|record| record.name.clone()).collect()
     }
 }
 

@@ -91,7 +91,7 @@ pub(super) struct Applicant {
     pub(super) key: KeyPair,
     /// The public key and the name of the credentials that it has for another name.
     pub(super) former: Option<(Vec<u8>, NodeName)>,
-    /// See [`message::Additions::wants_review`].
+    /// See [`message::Caller::wants_review`].
     pub(super) wants_review: bool,
     /// As [`Client::join_token`] returns it.
     pub(super) token: Result<Option<JoinTokenText>, String>,

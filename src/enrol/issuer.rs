@@ -14,16 +14,13 @@ use quorate_base::acl::{ApiCaller, Authorizer, Kind, Object, Secret};
 use quorate_base::host::{Clock, LogLimiter, lock};
 use quorate_base::log::{debug, info, warn};
 use quorate_base::tls::{self, Channel, NodeCertificate, Tls};
-use quorate_base::types::{
-    Announcement, ClusterId, ErrorKind, MemberStatus, NodeName, RaftId, Warning,
-};
+use quorate_base::types::{Announcement, ClusterId, ErrorKind, MemberStatus, RaftId, Warning};
 use quorate_directory::Directory;
 use quorate_gossip::Gossip;
 use quorate_raft::{Freshness, Raft};
-use quorate_state::enrolment::{Change, Contact, GroupMember, Method, NodeCa};
+use quorate_state::enrolment::{Change, GroupMember, Method, NodeCa};
 use quorate_state::{Applied, Command, EnrolmentCommand};
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
-use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -31,7 +28,7 @@ use super::arrivals::Arrivals;
 use super::decide::Origin;
 use super::duties::Records;
 use super::majority::{Comparison, Digests};
-use super::message::{self, Proof, Request, TokenFault};
+use super::message::{self, Caller, Proof, Request};
 use super::policy::{Policies, Policy};
 use super::refusals::{Refusals, RefusedNode};
 use super::relay::relay;
@@ -118,34 +115,6 @@ pub struct Issuer {
     pub(super) is_asked_for_stage: AtomicBool,
     pub rereads: super::rereads::Rereads,
     reduced_by_reload: AtomicUsize,
-}
-
-/// The connection and the process that a request comes from.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Caller {
-    /// As the server that accepted the connection saw it. The caller cannot state it.
-    pub(super) addr: SocketAddr,
-    pub(super) generation: Option<u64>,
-    pub(super) former_key: Option<Vec<u8>>,
-    pub(super) wants_review: bool,
-    advertised: Option<IpAddr>,
-    pub(super) former_name: Option<NodeName>,
-    pub(super) token_fault: Option<TokenFault>,
-}
-
-impl Caller {
-    /// The address that it advertises, or else the one that it calls from.
-    pub(super) fn advertised(&self) -> IpAddr {
-        self.advertised
-            .unwrap_or_else(|| self.addr.ip())
-            .to_canonical()
-    }
-
-    /// Whether it calls from where a node last did. The advertised address tells machines behind one NAT
-    /// apart, but is not enough, because a caller can state any.
-    pub(super) fn has_addresses_of(&self, node: &Contact) -> bool {
-        node.address == self.addr.ip().to_canonical() && node.advertised == self.advertised()
-    }
 }
 
 impl From<NodeError> for Denial {
@@ -255,9 +224,9 @@ impl Issuer {
         (at.elapsed() < within && !self.predecessors.borrow().contains(cluster)).then_some(cluster)
     }
 
-    /// A join source may list the joiner under the `host` that it calls from, or under the address
-    /// that it has `advertised`.
-    fn note_joiner(&self, request: &Request, host: IpAddr, advertised: Option<IpAddr>) {
+    /// A join source may list the joiner under the address that it calls from, or under the one that it
+    /// advertises.
+    fn note_joiner(&self, request: &Request, caller: &Caller) {
         let own = self.gossip.own();
         if self.origin(request, &own) == Origin::Elsewhere {
             *lock(&self.stranger) = request.cluster.zip(Some(Instant::now()));
@@ -265,7 +234,7 @@ impl Issuer {
         let is_blank = own.cluster.is_none();
         let mut waiting = lock(&self.waiting);
         if is_blank && waiting.len() < WAITING_MAX {
-            waiting.extend(advertised.iter().chain([&host]).map(IpAddr::to_canonical));
+            waiting.extend([caller.advertised(), caller.addr.ip().to_canonical()]);
         }
     }
 
@@ -279,23 +248,14 @@ impl Issuer {
             return debug!(addr = %from, "enrolment refused: limit reached");
         };
         let exchange = async {
-            let received = timeout(REQUEST_TIMEOUT, message::receive_request(&mut stream));
-            let (request, additions) = received.await??;
-            self.note_joiner(&request, from.ip(), additions.advertised);
-            let caller = &Caller {
-                addr: from,
-                generation: additions.generation,
-                former_key: additions.former_key,
-                wants_review: additions.wants_review,
-                advertised: additions.advertised,
-                former_name: additions.former_name,
-                token_fault: additions.token_fault,
-            };
+            let received = timeout(REQUEST_TIMEOUT, message::receive_request(&mut stream, from));
+            let (request, caller) = &received.await??;
+            self.note_joiner(request, caller);
             let response = Box::pin(async {
-                let reply = self.respond(server, &request, &challenge, caller).await;
+                let reply = self.respond(server, request, &challenge, caller).await;
                 match reply.response {
-                    Response::Redirect(leader) if additions.needs_relay => {
-                        let relayed = relay(server, leader, (&request, &challenge, caller)).await;
+                    Response::Redirect(leader) if caller.needs_relay => {
+                        let relayed = relay(server, leader, (request, &challenge, caller)).await;
                         relayed.unwrap_or(reply)
                     }
                     _ => reply,
@@ -532,39 +492,4 @@ pub(super) fn check_form(
         return Err("a certificate has at most 64 DNS names and addresses");
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_state::enrolment::ContactStatus;
-
-    use super::*;
-
-    #[test]
-    fn caller_cannot_take_a_nodes_place_by_advertising_its_address() {
-        let ip = |last: u8| IpAddr::from([10, 0, 0, last]);
-        let node = Contact {
-            address: ip(1),
-            advertised: ip(2),
-            token: None,
-            checked_ms: None,
-            standing: ContactStatus::Checked,
-        };
-        for (source, advertised, is_same) in [(1, 2, true), (3, 2, false), (1, 3, false)] {
-            let caller = Caller {
-                addr: SocketAddr::new(ip(source), 40_000),
-                generation: None,
-                former_key: None,
-                wants_review: false,
-                advertised: Some(ip(advertised)),
-                former_name: None,
-                token_fault: None,
-            };
-            assert_eq!(
-                caller.has_addresses_of(&node),
-                is_same,
-                "{source} {advertised}"
-            );
-        }
-    }
 }

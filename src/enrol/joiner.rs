@@ -16,8 +16,8 @@ use rcgen::KeyPair;
 use tokio::time::Instant;
 
 use super::backoff::Backoff;
+use super::decide::proving::{Credentials, Occasion, proves};
 use super::exchange::{Applicant, Client, Enrolled, JoinFailure};
-use super::proving::{Credentials, Occasion, proves};
 use super::remedy;
 use super::stored::{Context, StoredCredentials, sources_digest};
 
@@ -33,8 +33,6 @@ enum Purpose {
     /// This agent's gossip keys are known not to work.
     Join,
     Renewal,
-    /// The credentials are good, but the token or the address is new, or the machine may be.
-    Review,
 }
 
 /// Gets a client's certificate, gossip keys and agent token. It runs no task of its own.
@@ -182,23 +180,14 @@ impl Joiner {
         }
     }
 
-    /// Renews the credentials if they are due, doubtful or for other settings. Returns `None` if it did not try.
-    pub async fn renew(
-        &self,
-        is_doubtful: bool,
-        has_new_settings: bool,
-    ) -> Option<Result<(), JoinFailure>> {
+    /// Renews the credentials if they are due, or needed sooner. Returns `None` if it did not try.
+    pub async fn renew(&self, is_needed: bool) -> Option<Result<(), JoinFailure>> {
         let _turn = self.turn.lock().await;
-        let is_needed = is_doubtful || self.stored.is_due(self.client.host.now_ms());
-        if !self.proves(Occasion::Routine, is_needed || has_new_settings) {
+        let is_due = self.stored.is_due(self.client.host.now_ms());
+        if !self.proves(Occasion::Routine, is_due || is_needed) {
             return None;
         }
-        let purpose = if !is_needed && self.has_new_claim().await {
-            Purpose::Review
-        } else {
-            Purpose::Renewal
-        };
-        let renewed = self.enrol(self.server_addresses(), purpose).await;
+        let renewed = self.enrol(self.server_addresses(), Purpose::Renewal).await;
         if let Err(JoinFailure { error, .. }) = &renewed {
             warn!(target: "agent", error, "cannot get a certificate");
         }
@@ -314,14 +303,13 @@ impl Joiner {
             .await
             .map_err(|error| JoinFailure::local(error).with_remedy(DISK_REMEDY))?;
         let is_joining = purpose == Purpose::Join;
-        let is_judged = purpose == Purpose::Review || !self.stored.is_enrolled();
         let former = self
             .stored
             .former_key
             .clone()
             .zip(self.stored.former.clone());
         let applicant = Applicant {
-            wants_review: purpose == Purpose::Review,
+            wants_review: self.has_new_claim().await,
             own: gossip.own(),
             key: KeyPair::try_from(key).map_err(JoinFailure::local)?,
             former: former.filter(|_| !self.stored.is_enrolled()),
@@ -357,10 +345,8 @@ impl Joiner {
             gossip.adopt_keys(keys);
             gossip.store_keys().await;
         }
-        let claim = is_judged.then(|| self.claim(token.ok().flatten().as_ref()));
-        let last_claim = self.stored.context.borrow().claim;
         let context = Context {
-            claim: claim.or(last_claim),
+            claim: Some(self.claim(token.ok().flatten().as_ref())),
             sources: sources_digest(&client.config),
             machine,
         };

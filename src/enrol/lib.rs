@@ -7,8 +7,8 @@
 //!    +<------------- Grant ----------------+
 //! ```
 //!
-//! `decide` holds the rules. `admission` applies them to a request, and `review` to the nodes that are
-//! enrolled.
+//! `decide` is pure, and holds the decisions. `admission` applies them to a request, and `review` to the
+//! nodes that are enrolled.
 //!
 //! A proof or a key never appears in a log or an error.
 //!
@@ -18,7 +18,7 @@ mod admin;
 mod admission;
 mod arrivals;
 mod backoff;
-mod decide;
+pub mod decide;
 mod duties;
 mod exchange;
 mod groups;
@@ -32,7 +32,6 @@ mod node_ca;
 mod platform;
 mod policy;
 pub mod proof;
-mod proving;
 mod refusals;
 mod rehearsal;
 mod relay;

@@ -5,7 +5,7 @@
 //! The types have no `Debug`, because they hold secrets.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use quorate_base::types::{ClusterId, NodeId, NodeName};
 use serde::de::DeserializeOwned;
@@ -31,23 +31,35 @@ pub(crate) struct Request {
     pub(crate) proof: Proof,
 }
 
-/// What follows a request, in this order. A server ignores what it does not know, so a new field goes to the end.
-pub(crate) struct Additions {
+/// The connection and the process that a request comes from. A follower relays it to the leader.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Caller {
+    /// As the server that accepted the connection saw it. The caller cannot state it.
+    pub(crate) addr: SocketAddr,
     /// The generation of the joiner's process.
     pub(crate) generation: Option<u64>,
-    /// The address that it advertises.
-    pub(crate) advertised: Option<IpAddr>,
-    /// Whether it has failed to reach the leader.
-    pub(crate) needs_relay: bool,
     /// The public key with which its data directory was enrolled under another name.
     pub(crate) former_key: Option<Vec<u8>>,
     /// Whether it has a new token, address or boot id, so that the leader should compare it with its rule
     /// again.
     pub(crate) wants_review: bool,
+    pub(crate) advertised: Option<IpAddr>,
     /// The name that belongs to `former_key`.
     pub(crate) former_name: Option<NodeName>,
     /// Why it shows no token.
     pub(crate) token_fault: Option<TokenFault>,
+    /// Whether it has failed to reach the leader.
+    #[serde(skip)]
+    pub(crate) needs_relay: bool,
+}
+
+impl Caller {
+    /// The address that it advertises, or else the one that it calls from.
+    pub(crate) fn advertised(&self) -> IpAddr {
+        self.advertised
+            .unwrap_or_else(|| self.addr.ip())
+            .to_canonical()
+    }
 }
 
 /// What is wrong with a joiner's `token_file`.
@@ -60,10 +72,13 @@ pub(crate) enum TokenFault {
 
 pub(crate) async fn receive_request(
     from: &mut (impl AsyncRead + Unpin),
-) -> io::Result<(Request, Additions)> {
+    addr: SocketAddr,
+) -> io::Result<(Request, Caller)> {
     let body = receive_body(from).await?;
     let (request, mut rest) = postcard::take_from_bytes(&body).map_err(io::Error::other)?;
-    let additions = Additions {
+    // These follow the request in this order. A server ignores what it does not know, so a new one goes last.
+    let caller = Caller {
+        addr,
         generation: take_addition(&mut rest),
         advertised: take_addition(&mut rest),
         needs_relay: take_addition(&mut rest).unwrap_or_default(),
@@ -72,7 +87,7 @@ pub(crate) async fn receive_request(
         former_name: take_addition(&mut rest).flatten(),
         token_fault: take_addition(&mut rest).flatten(),
     };
-    Ok((request, additions))
+    Ok((request, caller))
 }
 
 /// Takes the next of the values that follow a message, if it is there.

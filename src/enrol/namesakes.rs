@@ -5,13 +5,12 @@
 
 use std::time::Duration;
 
-use quorate_base::log::{debug, info};
+use quorate_base::log::debug;
 use quorate_base::types::NodeId;
-use quorate_state::enrolment::{Change, Meeting, Method, Record, Replacement};
+use quorate_state::enrolment::{Change, Meeting, Method, Record};
 use tokio::time::timeout;
 
-use super::message::Request;
-use super::rules::Denial;
+use super::message::{Caller, Request};
 use super::{Issuer, Server};
 
 /// How long after their last meeting the newcomer leaves the name to its owner. Chosen: a physical machine
@@ -62,29 +61,28 @@ impl Issuer {
             at_ms,
         };
         let answer = timeout(PING_TIMEOUT, self.gossip.answers(state.enrolled_id(name)?));
-        if answer.await == Ok(true)
-            && let Err(error) = self
-                .change(server, Change::NoteMeeting(name.to_owned(), meeting))
-                .await
-        {
-            debug!(target: "agent.server", %error, "cannot record a namesake, will retry");
+        if answer.await == Ok(true) {
+            self.note_meeting(server, name, meeting).await;
         }
         Some(())
     }
 
-    /// Frees the earlier name of a renamed machine. A record that names the machine is kept under another
-    /// name, so that the machine can still be revoked.
-    pub(super) async fn give_up(&self, server: &impl Server, old: &Record) -> Result<(), Denial> {
-        let name = old.name.as_str();
-        let change = if let Some(kept) = old.superseded().filter(|_| !old.instance.is_empty()) {
-            Change::Replace(Replacement::without_node(kept, vec![old.clone()]).into())
-        } else {
-            let id = self.raft.shared_state().enrolled_id(name);
-            Change::ForgetWithId(name.to_owned(), id.unwrap_or_default())
-        };
-        self.commit(server, change).await?;
-        info!(target: "agent.server", member = name, "a renamed machine has given up its earlier name");
-        Ok(())
+    /// A machine that goes on under a new name is not rebooting, so nobody has to wait for its earlier one.
+    pub(super) async fn end_meeting(&self, server: &impl Server, caller: &Caller) -> Option<()> {
+        let (state, name) = (self.raft.shared_state(), caller.former_name.as_ref()?);
+        let mut meeting = state.meeting(name.as_str())?.clone();
+        if !meeting.newcomers.is_empty() && caller.former_key.as_ref() == Some(&meeting.owner) {
+            meeting.newcomers.clear();
+            self.note_meeting(server, name.as_str(), meeting).await;
+        }
+        Some(())
+    }
+
+    async fn note_meeting(&self, server: &impl Server, name: &str, meeting: Meeting) {
+        let change = Change::NoteMeeting(name.to_owned(), meeting);
+        if let Err(error) = self.change(server, change).await {
+            debug!(target: "agent.server", %error, "cannot record a namesake");
+        }
     }
 }
 

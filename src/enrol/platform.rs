@@ -69,8 +69,7 @@ impl Issuer {
     /// A server with other rules must admit nobody whom this one would refuse.
     fn has_rule_of(&self, verdict: &Verdict) -> bool {
         let Ok(admitted) = verdict else { return true };
-        let id = admitted.method.rule().and_then(|(_claims, id)| id);
-        let rules = &self.policy.current().settings.secure_join.rules;
-        rules.iter().any(|it| Some(it.id().as_str()) == id)
+        let policy = self.policy.current();
+        policy.rule_set.of(&admitted.method).is_some()
     }
 }

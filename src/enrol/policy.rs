@@ -9,10 +9,10 @@ use quorate_base::types::NodeName;
 use quorate_config::{Config, EnrolmentConfig, JoinRule};
 use quorate_raft::Raft;
 use quorate_state::State;
-use quorate_state::enrolment::{Digest, Groups, Method};
+use quorate_state::enrolment::{Digest, Groups};
 
 use super::Rules;
-use super::decide::{Holder, Lists, Situation};
+use super::decide::{Holder, Lists, RuleSet, Situation};
 use super::groups::rule_of;
 
 #[derive(Debug, Clone)]
@@ -20,6 +20,7 @@ pub struct Policy {
     pub(super) config: Arc<Config>,
     /// Those of `config`, with the rules of the groups added.
     pub(super) settings: EnrolmentConfig,
+    pub(super) rule_set: RuleSet,
     pub(super) rules: Rules,
     groups: Groups,
 }
@@ -29,6 +30,7 @@ impl Policy {
     pub fn new(config: Arc<Config>, rules: Rules) -> Self {
         Self {
             settings: config.enrolment.clone(),
+            rule_set: RuleSet::new(&config.enrolment),
             config,
             rules,
             groups: Groups::default(),
@@ -54,6 +56,7 @@ impl Policy {
                 error!(target: "agent.server", group = name, error, "a group admits nobody at this server");
             }
         }
+        all.rule_set = RuleSet::new(&all.settings);
         all
     }
 
@@ -75,20 +78,9 @@ impl Policy {
         lists: &'a Lists,
         holder: &'a dyn Fn(&NodeName) -> Holder,
     ) -> Situation<'a> {
-        let settings = &self.settings;
-        let join_token = settings
-            .secure_join
-            .allow_tokens
-            .then_some(Method::JoinToken);
-        let auto_config = settings
-            .auto_config
-            .authorization
-            .as_ref()
-            .map(|_| Method::AutoConfig);
         Situation {
-            enrolment: state.enrolment(),
-            rules: settings.secure_join.token_rules().collect(),
-            methods: join_token.into_iter().chain(auto_config).collect(),
+            records: state.enrolment(),
+            rules: &self.rule_set,
             lists,
             holder,
         }
@@ -96,8 +88,7 @@ impl Policy {
 
     /// The group that has the lasting token with this digest.
     pub(super) fn group_of(&self, digest: &Digest) -> Option<&str> {
-        let mut rules = self.settings.secure_join.token_rules();
-        Some(&rules.find(|rule| rule.digests.contains(digest))?.group)
+        self.rule_set.of_token(digest)?.method.group()
     }
 }
 

@@ -12,8 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::issuer::Caller;
-use super::message::Request;
+use super::message::{Caller, Request};
 use super::response::Reply;
 use super::{Issuer, Server};
 

@@ -11,8 +11,7 @@ use quorate_state::enrolment::{Method, NO_RECORD, refusal};
 use super::Policy;
 use super::decide::{Condition, Refusal};
 use super::inventory::Turn;
-use super::issuer::Caller;
-use super::message::{Proof, Request, TokenFault};
+use super::message::{Caller, Proof, Request, TokenFault};
 use super::rules::{Denial, refused};
 
 const RELOAD: &str = "and run `quorate reload` on each. The client keeps trying.";

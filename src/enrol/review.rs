@@ -8,16 +8,17 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::NodeError;
+use quorate_base::acl::NodeRights;
 use quorate_base::host::lock;
 use quorate_base::log::{debug, info};
 use quorate_base::types::{FleetInterval, MemberStatus, NodeId, NodeName, Warning, short_list};
 use quorate_state::State;
 use quorate_state::enrolment::{
-    Admission, Change, Class, Contact, ContactStatus, Digest, Record, Replacement,
+    Change, Class, Contact, ContactStatus, Digest, Record, Replacement,
 };
 use tokio::time::{Instant, sleep};
 
-use super::decide::{Candidate, Decision, Holder, Lists, Origin, Refusal, Review};
+use super::decide::{Candidate, Holder, Lists, Origin, Refusal};
 use super::inventory::{Inventory, Listing, Reader};
 use super::{Issuer, Policy, Server, remedy};
 
@@ -249,16 +250,18 @@ impl Issuer {
                 address: node.address(),
                 former_key: None,
                 former_name: None,
-                is_renamed: false,
+                granted: &NodeRights::default(),
                 has_met_owner: false,
                 origin: Origin::Here,
                 now_ms: record.renewed_ms,
             };
-            let Review { change, refusal } = policy
+            let verdict = policy
                 .situation(&state, lists, &holder)
                 .review(&candidate, group);
-            if let Some(decision) = change.filter(|_| node.moved_to.is_none())
-                && let Err(error) = self.write_review(server, &state, &node, decision).await
+            let refusal = verdict.as_ref().err().cloned();
+            if let Ok(change) = verdict
+                && node.moved_to.is_none()
+                && let Err(error) = self.write_review(server, &state, &node, change).await
             {
                 log_failure(&error);
                 continue;
@@ -274,14 +277,9 @@ impl Issuer {
         server: &impl Server,
         state: &State,
         node: &Node,
-        decision: Decision,
+        mut replacement: Replacement,
     ) -> Result<(), NodeError> {
-        let Decision {
-            record,
-            basis,
-            replaced,
-            ..
-        } = decision;
+        let record = &replacement.admission.record;
         let is_changed =
             (&record.method, &record.instance) != (&node.record.method, &node.record.instance);
         if !is_changed && node.contact.standing != ContactStatus::Unchecked {
@@ -300,22 +298,11 @@ impl Issuer {
         if is_changed {
             info!(target: "agent.server", member, method = record.method.describe(), instance = record.instance, "an enrolled node has moved");
         }
-        let replacement = Box::new(Replacement {
-            // The state then refuses the change if the name has passed to another key meanwhile.
-            admission: Admission {
-                record,
-                basis,
-                token: None,
-                is_name_in_use: true,
-            },
-            replaced,
-            server_cas: state.server_cas_of(member).unwrap_or_default().to_vec(),
-        });
-        self.change(
-            server,
-            Change::ReplaceWithContact(replacement, node.id, contact),
-        )
-        .await?;
+        // The state then refuses the change if the name has passed to another key meanwhile.
+        replacement.admission.is_name_in_use = true;
+        replacement.server_cas = state.server_cas_of(member).unwrap_or_default().to_vec();
+        let change = Change::ReplaceWithContact(replacement.into(), node.id, contact);
+        self.change(server, change).await?;
         if is_changed {
             self.tell_nodes();
         }
@@ -339,9 +326,7 @@ impl Issuer {
             // The node may have returned while the list was read.
             if state.enrolment().record(member) == Some(record) {
                 let id = state.enrolled_id(member).unwrap_or_default();
-                let forgotten = self
-                    .change(server, Change::ForgetWithId(member.to_owned(), id))
-                    .await;
+                let forgotten = self.forget_terminated(server, member, id).await;
                 if forgotten.inspect_err(log_failure).is_err() {
                     return;
                 }

@@ -8,59 +8,47 @@ use quorate_api::NodeError;
 use quorate_base::acl::{Kind, Links, NodeRights, Object};
 use quorate_base::log::info;
 use quorate_base::types::{MemberStatus, Warning, short_list};
-use quorate_config::{JoinRule, PlatformRule};
 use quorate_state::State;
 use quorate_state::acl::{Acls, Change};
-use quorate_state::enrolment::{Basis, Enrolment, Record};
+use quorate_state::enrolment::{Basis, Enrolment, Method, Record};
 
+use super::decide::RuleSet;
 use super::{Issuer, Policy, Server};
 
 /// How many tokens are changed in one round, because each change wakes all blocking queries.
 const CHANGES_MAX: usize = 100;
 
-/// The rules with their ids, which take too long to compute for each record.
-struct Index<'a>(Vec<(String, &'a JoinRule)>);
-
-impl<'a> Index<'a> {
-    fn new(rules: &'a [JoinRule]) -> Self {
-        Self(rules.iter().map(|it| (it.id(), it)).collect())
-    }
-
+impl RuleSet {
     /// The rights of a node; `None` if its rule was changed or removed, or its record has no id.
-    fn rights_of(&self, state: &State, record: &Record, basis: Basis) -> Option<NodeRights> {
-        let Some((_, id)) = record.method.rule() else {
-            return Some(state.granted(record, basis).cloned().unwrap_or_default());
-        };
-        let (_, rule) = self.0.iter().find(|(own, _)| Some(own.as_str()) == id)?;
-        Some(rule.rights().clone())
-    }
-
-    /// The rules that may admit a node at its next renewal. Only a proof can tell which one does.
-    fn candidates(&self, record: &Record) -> impl Iterator<Item = &'a PlatformRule> {
-        let claims = record.method.rule().map(|(claims, _)| claims);
-        let rules = self.0.iter().filter_map(|&(_, rule)| rule.of_platform());
-        rules.filter(move |it| {
-            Some(it.describe().as_str()) == claims && it.may_name(record.name.as_str())
-        })
+    fn rights_of(&self, state: &State, record: &Record) -> Option<NodeRights> {
+        if record.method == Method::JoinToken {
+            // A join token is deleted once it is spent, so the state keeps its grants for the node.
+            return Some(
+                state
+                    .granted(record.name.as_str())
+                    .cloned()
+                    .unwrap_or_default(),
+            );
+        }
+        Some(self.of(&record.method)?.rights.clone())
     }
 
     /// Whether a rule has admitted the node, and none can do so again.
     fn lacks_rule(&self, record: &Record) -> bool {
-        record.method.rule().is_some_and(|(_, id)| {
-            self.0.iter().all(|(own, _)| Some(own.as_str()) != id)
-                && self.candidates(record).next().is_none()
-        })
+        record.method.rule().is_some()
+            && self.of(&record.method).is_none()
+            && self.successors(record).next().is_none()
     }
 
     /// The most that a node is granted.
     fn most_rights(&self, state: &State, record: &Record) -> NodeRights {
-        let known = self.rights_of(state, record, Basis::Record);
+        let known = self.rights_of(state, record);
         known.unwrap_or_else(|| self.common_rights(record))
     }
 
-    /// What all candidates grant.
+    /// What all successors of its rule grant.
     fn common_rights(&self, record: &Record) -> NodeRights {
-        let all = self.candidates(record).map(|it| it.rights.clone());
+        let all = self.successors(record).map(|rule| rule.rights.clone());
         let common = all.reduce(|mut common, other| {
             common.services.retain(|it| other.services.contains(it));
             common.policies.retain(|it| other.policies.contains(it));
@@ -82,7 +70,7 @@ fn links(state: &State, rights: &NodeRights, record: &Record, datacenter: &str) 
 /// What the leader has compared so far, so that it looks only at the nodes that a change concerns.
 #[derive(Debug, Default)]
 pub(super) struct Alignment {
-    rules: Vec<JoinRule>,
+    rules: RuleSet,
     acls: Acls,
     enrolment: Enrolment,
     /// The names of the policies that nodes are granted, and the ids that they had.
@@ -93,11 +81,11 @@ pub(super) struct Alignment {
 
 impl Alignment {
     /// Notes the nodes that the changes since the last call concern.
-    fn follow(&mut self, state: &State, rules: &[JoinRule]) {
+    fn follow(&mut self, state: &State, rules: &RuleSet) {
         let mut granted = self.policies.iter();
-        if self.rules != rules || granted.any(|(name, id)| policy_id(state, name) != *id) {
+        if self.rules != *rules || granted.any(|(name, id)| policy_id(state, name) != *id) {
             *self = Self::default();
-            self.rules = rules.to_vec();
+            self.rules = rules.clone();
         }
         let (acls, enrolment) = (state.acls(), state.enrolment());
         // A renewal keeps the token, but may be admitted by another rule.
@@ -115,15 +103,15 @@ impl Alignment {
     fn outdated_tokens(
         &mut self,
         state: &State,
-        rules: &[JoinRule],
+        rules: &RuleSet,
         datacenter: &str,
     ) -> Vec<(String, Object)> {
         self.follow(state, rules);
-        let (rules, mut outdated) = (Index::new(rules), Vec::new());
+        let mut outdated = Vec::new();
         while outdated.len() < CHANGES_MAX
             && let Some(name) = self.due.pop_first()
         {
-            let token = self.updated(state, &rules, &name, datacenter);
+            let token = self.updated(state, rules, &name, datacenter);
             outdated.extend(token.map(|token| (name, token)));
         }
         self.due.extend(outdated.iter().map(|it| it.0.clone()));
@@ -134,16 +122,13 @@ impl Alignment {
     fn updated(
         &mut self,
         state: &State,
-        rules: &Index<'_>,
+        rules: &RuleSet,
         name: &str,
         datacenter: &str,
     ) -> Option<Object> {
         let record = state.enrolment().record(name)?;
         let token = state.acls().get(Kind::Token, record.accessor.as_ref()?)?;
-        let (now, known) = (
-            token.links()?,
-            rules.rights_of(state, record, Basis::Record),
-        );
+        let (now, known) = (token.links()?, rules.rights_of(state, record));
         if known.as_ref().is_none_or(NodeRights::is_empty) && !NodeRights::were_granted(now) {
             return None;
         }
@@ -171,8 +156,10 @@ impl Issuer {
     /// The links of the token for a node that is being admitted.
     pub(super) fn links_for(&self, record: &Record, basis: Basis) -> Links {
         let (state, policy) = (self.raft.shared_state(), self.policy.current());
-        let rules = Index::new(&policy.settings.secure_join.rules);
-        let rights = rules.rights_of(&state, record, basis);
+        let rights = match basis {
+            Basis::JoinToken(key) => state.granted_by(&key).cloned(),
+            Basis::Verified | Basis::Record => policy.rule_set.rights_of(&state, record),
+        };
         let datacenter = self.gossip.own().datacenter.to_string();
         links(&state, &rights.unwrap_or_default(), record, &datacenter)
     }
@@ -180,10 +167,9 @@ impl Issuer {
     /// Each record, with the most that its node is granted.
     pub(super) fn grants<'a>(&self, state: &'a State) -> Vec<(&'a Record, NodeRights)> {
         let policy = self.policy.current();
-        let rules = Index::new(&policy.settings.secure_join.rules);
         let records = state.enrolment().records();
         records
-            .map(|record| (record, rules.most_rights(state, record)))
+            .map(|record| (record, policy.rule_set.most_rights(state, record)))
             .collect()
     }
 
@@ -213,8 +199,7 @@ impl Issuer {
     pub(super) fn count_reduced(&self, earlier: &Policy) -> usize {
         let state = self.raft.shared_state();
         let policy = self.policy.current();
-        let now = Index::new(&earlier.settings.secure_join.rules);
-        let next = Index::new(&policy.settings.secure_join.rules);
+        let (now, next) = (&earlier.rule_set, &policy.rule_set);
         let reduced = self.running(&state, |record| {
             let before = now.most_rights(&state, record);
             let after = next.most_rights(&state, record);
@@ -239,8 +224,7 @@ impl Issuer {
         }
         let state = self.raft.shared_state();
         let policy = self.policy.current();
-        let rules = Index::new(&policy.settings.secure_join.rules);
-        let records = self.running(&state, |record| rules.lacks_rule(record));
+        let records = self.running(&state, |record| policy.rule_set.lacks_rule(record));
         let first = records.first()?;
         let (claims, _) = first.method.rule()?;
         let names = short_list(records.iter().map(|record| &record.name));
@@ -258,10 +242,10 @@ impl Issuer {
     /// Whether a new proof may show which rule admits the node.
     pub(super) fn is_rule_uncertain(&self, name: &str) -> bool {
         let (state, policy) = (self.raft.shared_state(), self.policy.current());
-        let rules = Index::new(&policy.settings.secure_join.rules);
-        state.enrolment().record(name).is_some_and(|it| {
-            rules.rights_of(&state, it, Basis::Record).is_none()
-                && (rules.candidates(it).next().is_some() || it.method.group().is_some())
+        let rules = &policy.rule_set;
+        state.enrolment().record(name).is_some_and(|record| {
+            rules.of(&record.method).is_none()
+                && (rules.successors(record).next().is_some() || record.method.group().is_some())
         })
     }
 
@@ -274,7 +258,7 @@ impl Issuer {
         // The state comes first, so that the policy has the group of each of its nodes.
         let outdated = alignment.outdated_tokens(
             &self.raft.shared_state(),
-            &self.policy.current().settings.secure_join.rules,
+            &self.policy.current().rule_set,
             self.gossip.own().datacenter.as_str(),
         );
         for (member, token) in outdated {
@@ -289,7 +273,8 @@ impl Issuer {
 #[cfg(test)]
 mod tests {
     use quorate_base::acl::{Body, Policy, Token};
-    use quorate_state::enrolment::{self, Admission, Method, Replacement};
+    use quorate_config::{EnrolmentConfig, JoinRule};
+    use quorate_state::enrolment::{self, Admission, Replacement};
     use quorate_state::{Applied, Command, EnrolmentCommand};
     use serde_json::{Value, json};
 
@@ -304,6 +289,12 @@ mod tests {
             .unwrap()
             .extend(more.as_object().unwrap().clone());
         JoinRule::parse(rule).unwrap()
+    }
+
+    fn set_of(rules: &[JoinRule]) -> RuleSet {
+        let mut settings = EnrolmentConfig::default();
+        settings.secure_join.rules = rules.to_vec();
+        RuleSet::new(&settings)
     }
 
     fn record(method: Method) -> Record {
@@ -369,6 +360,7 @@ mod tests {
         let (mut state, mut alignment) = (State::default(), Alignment::default());
         // Returns how many nodes were due, and how many tokens were written.
         let mut settle = |state: &mut State, rules: &[JoinRule]| {
+            let rules = &set_of(rules);
             alignment.follow(state, rules);
             let (due, mut written) = (alignment.due.len(), 0);
             while !alignment.due.is_empty() {
@@ -428,16 +420,13 @@ mod tests {
             rule("c", &json!({"name_prefix": "web-"})),
         ];
         let old = record(Method::Platform(rules[0].describe()));
-        let index = Index::new(&rules);
-        assert_eq!(
-            index.rights_of(&State::default(), &old, Basis::Record),
-            None
-        );
+        let index = set_of(&rules);
+        assert_eq!(index.rights_of(&State::default(), &old), None);
         let common = NodeRights {
             services: vec!["log".to_owned()],
             ..NodeRights::default()
         };
         assert_eq!(index.common_rights(&old), common);
-        assert!(Index::new(&rules[2..]).common_rights(&old).is_empty());
+        assert!(set_of(&rules[2..]).common_rights(&old).is_empty());
     }
 }

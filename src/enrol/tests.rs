@@ -35,7 +35,7 @@ async fn request_is_read_with_what_each_version_adds() {
     ] {
         let body = [&*postcard::to_stdvec(&request).unwrap(), &added[..length]].concat();
         let frame = [&u32::try_from(body.len()).unwrap().to_be_bytes(), &*body].concat();
-        let received = message::receive_request(&mut frame.as_slice()).await;
+        let received = message::receive_request(&mut frame.as_slice(), (host, 1).into()).await;
         let (_, it) = received.unwrap();
         assert_eq!((it.generation, it.advertised, it.needs_relay), expected);
     }
@@ -59,7 +59,10 @@ fn aws_session_name_is_valid_and_differs_between_machines() {
 #[tokio::test]
 async fn hello_of_rpc_is_no_request() {
     let hello = b"qrte\xff\xff\0\0";
-    let error = message::receive_request(&mut hello.as_slice()).await.err();
+    let from = ([10, 0, 0, 9], 1).into();
+    let error = message::receive_request(&mut hello.as_slice(), from)
+        .await
+        .err();
     assert!(error.unwrap().to_string().contains("larger"));
 }
 

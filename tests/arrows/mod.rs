@@ -105,6 +105,7 @@ const PURE: &[&str] = &[
     "src/base/acl",
     "src/base/definition",
     "src/base/types",
+    "src/enrol/decide",
     "src/state",
 ];
 

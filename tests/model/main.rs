@@ -12,8 +12,3 @@ mod machines;
 mod peers;
 mod restore;
 mod rotation;
-
-// `enrolment` includes files of the product, which find its stand-ins under these names.
-extern crate self as quorate_config;
-extern crate self as quorate_state;
-use enrolment::stand_ins::TokenRule;

@@ -94,21 +94,18 @@ impl Enrolment {
     }
 
     /// The records that have the key or the instance of this one.
-    pub fn of_machine<'a>(&'a self, new: &'a Record) -> impl Iterator<Item = &'a Record> {
-        let found = self.candidates(&[&new.public_key, new.instance.as_bytes()]);
-        found.filter(|it| it.is_same_machine(new))
+    pub fn of_machine(&self, new: &Record) -> impl Iterator<Item = &Record> {
+        self.with_key_or_instance(&new.public_key, &new.instance)
     }
 
-    /// The records with this key.
-    pub fn of_key<'a>(&'a self, public_key: &'a [u8]) -> impl Iterator<Item = &'a Record> {
-        let found = self.candidates(&[public_key]);
-        found.filter(move |record| record.public_key == public_key)
-    }
-
-    /// The records with this instance.
-    pub fn of_instance<'a>(&'a self, instance: &'a str) -> impl Iterator<Item = &'a Record> {
-        let found = self.candidates(&[instance.as_bytes()]);
-        found.filter(move |record| record.instance == instance)
+    /// An empty instance matches no record.
+    pub fn with_key_or_instance(
+        &self,
+        key: &[u8],
+        instance: &str,
+    ) -> impl Iterator<Item = &Record> {
+        let found = self.candidates(&[key, instance.as_bytes()]);
+        found.filter(move |record| record.has_key_or_instance(key, instance))
     }
 
     /// The record whose ACL token has this accessor.

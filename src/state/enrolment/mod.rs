@@ -53,6 +53,12 @@ pub const CAS_MAX: usize = 8;
 /// How many proofs a record remembers. A node renews every two days, and proofs last one at most.
 const PROOFS_MAX: usize = 8;
 
+/// How many bytes of a node's name leave room for a suffix.
+const NAME_KEPT: usize = 110;
+/// What follows the name of a record that has lost it, depending on whether the record is revoked.
+const REVOKED: &str = ".revoked-";
+const FORMER: &str = ".former-";
+
 /// From this recorded version on, the record of a node that renews by its key does not expire.
 const SINCE_0_7: Version = Version::new(0, 7);
 
@@ -254,7 +260,7 @@ impl Enrolment {
     /// Whether the last machine that enrolled with this name is revoked, even if the name is free.
     pub(crate) fn is_revoked(&self, name: &str) -> bool {
         let freed = || {
-            let prefix = freed_prefix(name);
+            let prefix = freed_prefix(name, REVOKED);
             let (found, record) = self.records.get_next(&prefix)?;
             found.starts_with(&prefix).then_some(record)
         };
@@ -309,11 +315,11 @@ impl Enrolment {
     }
 }
 
-/// How the name of a revoked record begins once it has given `name` up. Leaves room for a suffix.
-fn freed_prefix(name: &str) -> String {
+/// How the name of a record begins once it has given `name` up. Leaves room for a suffix.
+fn freed_prefix(name: &str, mark: &str) -> String {
     let mut name = name.to_lowercase();
-    name.truncate(name.floor_char_boundary(record::NAME_KEPT));
-    name + ".revoked-"
+    name.truncate(name.floor_char_boundary(NAME_KEPT));
+    name + mark
 }
 
 impl Replacement {
@@ -329,40 +335,48 @@ impl Replacement {
             renewed_ms: now_ms,
             is_revoked: true,
         };
-        Self::without_node(record, Vec::new())
+        Self::new(record, Basis::Verified)
     }
 
-    /// Writes a record that no agent has asked for.
-    pub const fn without_node(record: Record, replaced: Vec<Record>) -> Self {
+    /// Writes a record, and nothing else.
+    pub const fn new(record: Record, basis: Basis) -> Self {
         let admission = Admission {
             record,
-            basis: Basis::Verified,
+            basis,
             token: None,
             is_name_in_use: false,
         };
         Self {
             admission,
-            replaced,
+            replaced: Vec::new(),
             server_cas: Vec::new(),
         }
     }
 
-    /// Frees the name of a revoked record by renaming the record, which servers of version 0.4 can
-    /// apply too. Returns `None` if the record is not revoked.
+    /// Frees the name of a record, which stays under a name that is made from its key. So its machine
+    /// can still be revoked, or stays revoked.
     pub fn freeing(old: &Record) -> Option<Self> {
         let digest = ring::digest::digest(&ring::digest::SHA256, &old.public_key);
         let suffix = data_encoding::HEXLOWER.encode(digest.as_ref().get(..4)?);
-        let name = (freed_prefix(old.name.as_str()) + &suffix).parse().ok()?;
+        let mark = if old.is_revoked { REVOKED } else { FORMER };
+        let name = freed_prefix(old.name.as_str(), mark) + &suffix;
         let renamed = Record {
-            name,
+            name: name.parse().ok()?,
             ..old.clone()
         };
-        old.is_revoked
-            .then(|| Self::without_node(renamed, vec![old.clone()]))
+        Some(Self {
+            replaced: vec![old.clone()],
+            ..Self::new(renamed, Basis::Verified)
+        })
     }
 }
 
 impl Record {
+    /// Whether [`Replacement::freeing`] has taken its name, although it is not revoked.
+    pub fn has_lost_name(&self) -> bool {
+        self.accessor.is_none() && self.name.as_str().contains(FORMER)
+    }
+
     fn is_renewed_by(&self, new: &Self) -> bool {
         self.public_key == new.public_key && self.method == new.method
     }

@@ -1,6 +1,4 @@
 //! The record of an enrolled node, and which records can exist side by side.
-//!
-//! `tests/model` includes this file.
 
 use quorate_base::types::NodeName;
 use serde::{Deserialize, Serialize};
@@ -11,9 +9,6 @@ use super::refusal;
 const GROUP: &str = "lasting token group=";
 const ZONE: &str = " zone=";
 const SERIAL: &str = " serial=";
-
-/// How many bytes of a node's name leave room for a suffix.
-pub(super) const NAME_KEPT: usize = 110;
 
 /// A SHA-256 digest.
 pub type Digest = [u8; 32];
@@ -96,30 +91,11 @@ pub enum Basis {
 
 impl Record {
     pub fn is_same_machine(&self, new: &Self) -> bool {
-        self.public_key == new.public_key
-            || !new.instance.is_empty() && self.instance == new.instance
+        self.has_key_or_instance(&new.public_key, &new.instance)
     }
 
-    /// The same record under a name of its own, for a machine whose name has passed to another.
-    pub fn superseded(&self) -> Option<Self> {
-        let name = self.name.as_str();
-        let name = name.get(..name.floor_char_boundary(NAME_KEPT))?;
-        let suffix = self
-            .public_key
-            .iter()
-            .rev()
-            .take(4)
-            .fold(0, |sum, byte| sum << 8 | u32::from(*byte));
-        Some(Self {
-            name: format!("{name}.former-{suffix:08x}").parse().ok()?,
-            accessor: None,
-            ..self.clone()
-        })
-    }
-
-    /// Whether it is a result of [`Self::superseded`].
-    pub fn is_superseded(&self) -> bool {
-        self.accessor.is_none() && self.name.as_str().contains(".former-")
+    pub fn has_key_or_instance(&self, key: &[u8], instance: &str) -> bool {
+        self.public_key == key || !instance.is_empty() && self.instance == instance
     }
 
     /// Whether this record may be written. `others` are the records with its name, key or instance.

@@ -4,7 +4,7 @@
 use quorate_base::acl::NodeRights;
 use serde::{Deserialize, Serialize};
 
-use super::{Basis, Change, Digest, Enrolment, Record};
+use super::{Admission, Basis, Change, Digest, Enrolment, Record};
 use crate::State;
 use crate::counted::CountedMap;
 
@@ -18,11 +18,9 @@ pub(crate) struct Granted {
 }
 
 impl State {
-    /// The rights that join tokens give the node of a record, which `basis` is about to write.
-    pub fn granted(&self, record: &Record, basis: Basis) -> Option<&NodeRights> {
-        let former = self.enrolment.record(record.name.as_str());
-        let former = former.filter(|_| !matches!(basis, Basis::JoinToken(_)));
-        self.granted.of(record, basis, former)
+    /// The rights that a join token has given to the node with this name.
+    pub fn granted(&self, name: &str) -> Option<&NodeRights> {
+        self.granted.nodes.get(&name.to_lowercase())
     }
 
     /// The rights that a join token grants.
@@ -36,28 +34,23 @@ impl Granted {
         self.tokens.bytes() + self.nodes.bytes()
     }
 
-    fn of(&self, record: &Record, basis: Basis, former: Option<&Record>) -> Option<&NodeRights> {
-        match basis {
-            _ if former.is_some_and(|it| it.is_renewed_by(record)) => {
-                self.nodes.get(&record.name.as_str().to_lowercase())
-            }
-            Basis::JoinToken(digest) => self.tokens.get(&digest),
-            Basis::Verified | Basis::Record => None,
-        }
-    }
-
     /// Follows a change that has succeeded. `former` is the record that it has replaced.
     pub(super) fn note(&mut self, change: &Change, former: Option<&Record>) {
         if let Change::AddGrantingToken(digest, _, rights) = change {
             self.tokens.insert(*digest, rights.clone());
-        } else if let Some(it) = change.replacement() {
+        } else if let Some(replacement) = change.replacement() {
+            let Admission { record, basis, .. } = &replacement.admission;
             // A node that replaces its own record takes the rights of its new token.
-            let former = former.filter(|former| !it.replaced.contains(former));
-            let (it, name) = (
-                &it.admission,
-                it.admission.record.name.as_str().to_lowercase(),
-            );
-            match self.of(&it.record, it.basis, former).cloned() {
+            let former = former.filter(|former| !replacement.replaced.contains(former));
+            if former.is_some_and(|former| former.is_renewed_by(record)) {
+                return;
+            }
+            let rights = match basis {
+                Basis::JoinToken(digest) => self.tokens.get(digest).cloned(),
+                Basis::Verified | Basis::Record => None,
+            };
+            let name = record.name.as_str().to_lowercase();
+            match rights {
                 Some(rights) => self.nodes.insert(name, rights),
                 None => self.nodes.remove(&name),
             };

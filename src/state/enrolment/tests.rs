@@ -425,13 +425,23 @@ fn acls_come_back_on_request_but_no_revoked_machine_or_spent_join_token() {
 
 /// Returns the new name of the record.
 fn free(state: &mut State, name: &str) -> String {
-    let freeing = |state: &State| Replacement::freeing(state.enrolment.record(name).unwrap());
-    assert_eq!(freeing(state), None, "it is not revoked");
     apply(state, 0, Change::Revoke(name.to_owned())).unwrap();
-    let freeing = freeing(state).unwrap();
+    let freeing = Replacement::freeing(state.enrolment.record(name).unwrap()).unwrap();
     let renamed = freeing.admission.record.name.to_string();
     apply(state, 0, Change::Replace(Box::new(freeing))).unwrap();
     renamed
+}
+
+#[test]
+fn record_that_loses_its_name_keeps_its_key_but_not_its_token() {
+    let mut state = State::default();
+    admit(&mut state, "web", 1, |_| {}).unwrap();
+    let freeing = Replacement::freeing(state.enrolment.record("web").unwrap()).unwrap();
+    apply(&mut state, 0, Change::Replace(Box::new(freeing))).unwrap();
+    let kept = state.enrolment.record("web.former-4bf5122f").unwrap();
+    assert!(kept.has_lost_name() && kept.public_key == [1]);
+    assert!(!has_token(&state, 1) && !state.enrolment.is_revoked("web"));
+    admit(&mut state, "web", 2, |_| {}).unwrap();
 }
 
 #[test]
@@ -442,7 +452,10 @@ fn freed_name_admits_every_machine_but_the_revoked_one() {
         let renamed = free(&mut state, &name);
         assert!(
             state.enrolment.is_revoked(&name)
-                && state.enrolment.of_key(&[1]).any(|it| it.is_revoked)
+                && state
+                    .enrolment
+                    .with_key_or_instance(&[1], "")
+                    .any(|old| old.is_revoked)
         );
         let new_key = |it: &mut Admission| it.record.public_key = vec![9];
         let refusal = admit(&mut state, &name, 1, new_key).unwrap_err();

@@ -46,6 +46,28 @@ async fn listed_machines_swap_their_names() {
 }
 
 #[tokio::test]
+async fn machines_without_a_list_swap_their_names_one_after_the_other() {
+    let mut site = Site::new().await;
+    let token = site.group("web", &site.network()).await;
+    site.start(&[]).await;
+    let start = |n, name| site.client(n, &[&token, EAGER, "-node", name]);
+    let (first, second) = (start(2, "a"), start(3, "b"));
+    has_name(&site, "a", 2).await;
+    has_name(&site, "b", 3).await;
+
+    stop(first).await;
+    let _first = site
+        .refuses(2, &[&token, EAGER, "-node=b"], "another node has this name")
+        .await;
+    stop(second).await;
+    site.warning("enrolment-refused", "may only be rebooting")
+        .await;
+    let _second = start(3, "a");
+    has_name(&site, "a", 3).await;
+    has_name(&site, "b", 2).await;
+}
+
+#[tokio::test]
 async fn machine_that_has_met_the_owner_leaves_it_the_name_until_it_is_forgotten() {
     let mut site = Site::new().await;
     let token = site.group("web", &site.network()).await;

@@ -23,7 +23,8 @@ mod types {
 }
 
 fn decode(mut bytes: &[u8]) -> Option<message::Request> {
-    let (request, _additions) = message::receive_request(&mut bytes).now_or_never()?.ok()?;
+    let received = message::receive_request(&mut bytes, ([127, 0, 0, 1], 1).into());
+    let (request, _caller) = received.now_or_never()?.ok()?;
     Some(request)
 }
 

@@ -63,7 +63,6 @@ fn beginnings(old_rule: Option<OldRule>) -> Vec<World> {
         name: number,
         token: Some(0),
         stored: None,
-        called_from: number,
         has_met: None,
         is_member: false,
         is_barred: false,
@@ -86,7 +85,7 @@ fn beginnings(old_rule: Option<OldRule>) -> Vec<World> {
             ids,
             demand,
             are_lists_down: false,
-            enrolment: Enrolment::default(),
+            enrolment: Table::default(),
             old_rule,
         };
         let one = blank.after(Event::Run(0)).unwrap();

@@ -1,28 +1,25 @@
 //! The life cycle of enrolled nodes. The product's own code makes the decisions.
 
-#[path = "../../../src/enrol/decide.rs"]
-#[expect(dead_code, reason = "the model has no unknown tokens")]
-mod decide;
 mod histories;
-#[path = "../../../src/enrol/proving.rs"]
-mod proving;
-pub(crate) mod stand_ins;
 mod stored;
+mod table;
 mod world;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use quorate_base::acl::NodeRights;
 use quorate_base::types::NodeName;
+use quorate_config::{EnrolmentConfig, JoinRule};
 use quorate_directory::{MachineList, RunningMachine};
-
-use decide::{
-    ABSENT_MAX, Admitted, Candidate, Decision, Evidence, Grants, Holder, Lists, Origin, Refusal,
-    Situation,
+use quorate_enrol::decide::{
+    ABSENT_MAX, Admitted, Candidate, Claim, Condition, Holder, Lists, Origin, Records, Refusal,
+    Rule, RuleSet, Situation, Step,
 };
+use quorate_state::enrolment::{Basis, GroupMember, ListedMachine, Method, Record, Replacement};
+use serde_json::json;
 
-use stand_ins::TokenRule;
-pub(crate) use stand_ins::{Basis, Digest, Enrolment, GroupMember, ListedMachine, Method, Record};
+use table::Table;
 
 const NAMES: [&str; 2] = ["a", "b"];
 
@@ -34,12 +31,41 @@ fn address(number: usize) -> IpAddr {
     [10, 0, 0, number.try_into().unwrap()].into()
 }
 
-fn rule(group: &str, has_list: bool) -> TokenRule {
-    TokenRule {
-        group: group.to_owned(),
-        machines: has_list.then(|| "provider=p".to_owned()),
-        networks: Vec::new(),
-        name: None,
+/// The rules of join tokens, of `web` and of `db`. That of `db` always has a list. Without one, `web`
+/// admits the first two addresses.
+fn rules(has_list: bool) -> RuleSet {
+    let rule = |group: &str, has_list| {
+        let digest = format!("sha256:{:064}", group.len());
+        let mut rule = json!({"group": group, "token_digest": digest});
+        if has_list {
+            rule["machines"] = json!("provider=p");
+        } else {
+            rule["networks"] = json!([address(0), address(1)]);
+        }
+        JoinRule::parse(rule).unwrap()
+    };
+    let mut settings = EnrolmentConfig::default();
+    settings.secure_join.rules = vec![rule("web", has_list), rule("db", true)];
+    settings.secure_join.allow_tokens = true;
+    RuleSet::new(&settings)
+}
+
+fn token_of(rules: &RuleSet, group: &str) -> Claim {
+    rules.with_id(group).unwrap().clone().into()
+}
+
+fn join_token(dns: bool) -> Claim {
+    let rights = NodeRights {
+        dns,
+        ..NodeRights::default()
+    };
+    Rule::of_join_token([1; 32], rights).into()
+}
+
+fn admitted(step: Step) -> Replacement {
+    match step {
+        Step::Admit(replacement) => replacement,
+        Step::FreeName(freeing) => panic!("{freeing:?}"),
     }
 }
 
@@ -76,24 +102,28 @@ fn record_of(name: &str, machine: Option<&RunningMachine>) -> Record {
 }
 
 /// A situation in which no agent runs.
-fn at_rest<'a>(enrolment: &'a Enrolment, rule: &'a TokenRule, lists: &'a Lists) -> Situation<'a> {
+fn at_rest<'a>(records: &'a Table, rules: &'a RuleSet, lists: &'a Lists) -> Situation<'a, Table> {
     Situation {
-        enrolment,
-        rules: vec![rule],
-        methods: vec![Method::JoinToken],
+        records,
+        rules,
         lists,
         holder: &|_| Holder::Nobody,
     }
 }
 
 const fn candidate<'a>(name: &'a NodeName, key: &'a [u8], address: IpAddr) -> Candidate<'a> {
+    static NO_RIGHTS: NodeRights = NodeRights {
+        services: Vec::new(),
+        policies: Vec::new(),
+        dns: false,
+    };
     Candidate {
         name,
         key,
         address,
         former_key: None,
         former_name: None,
-        is_renamed: false,
+        granted: &NO_RIGHTS,
         has_met_owner: false,
         origin: Origin::Here,
         now_ms: 0,
@@ -106,7 +136,7 @@ fn group_without_a_list_keeps_only_its_latest_absent_nodes() {
         .map(|n| record_of(&format!("n{n}"), None))
         .collect();
     let absent: Vec<_> = records.iter().collect();
-    let (enrolment, lists, rule) = (Enrolment::default(), Lists::new(), rule("web", false));
+    let (enrolment, lists, rule) = (Table::default(), Lists::new(), rules(false));
     assert_eq!(
         at_rest(&enrolment, &rule, &lists).expired("web", &absent),
         absent[..2]
@@ -122,20 +152,17 @@ fn reused_number_is_another_machine_unless_a_serial_number_is_unknown() {
         ..MachineList::default()
     };
     list.add_address(address(1), &new);
-    let (lists, rule) = (
-        Lists::from([("web".to_owned(), list.into())]),
-        rule("web", true),
-    );
+    let (lists, rule) = (Lists::from([("web".to_owned(), list.into())]), rules(true));
     for (serial, is_same) in [(Some("old"), false), (Some("new"), true), (None, true)] {
         let old = record_of("a", Some(&running("100", serial)));
-        let enrolment = Enrolment(vec![Record {
+        let enrolment = Table(vec![Record {
             is_revoked: true,
             ..old.clone()
         }]);
         let situation = at_rest(&enrolment, &rule, &lists);
         let decided = situation.admit(
             &candidate(&name(1), &[1], address(1)),
-            Evidence::Group("web".to_owned()),
+            Ok(&token_of(&rule, "web")),
         );
         assert_eq!(decided.err(), is_same.then(|| Refusal::Revoked(name(0))));
         assert_eq!(situation.expired("web", &[&old]).is_empty(), is_same);
@@ -148,37 +175,33 @@ fn only_a_join_token_with_other_grants_replaces_the_record_of_its_node() {
         method: Method::JoinToken,
         ..record_of("a", None)
     };
-    let (enrolment, lists, rule) = (Enrolment(vec![own]), Lists::new(), rule("web", false));
-    for (grants, has_other_grants) in [(Grants::Same, false), (Grants::Other, true)] {
-        let evidence = Evidence::JoinToken([1; 32], grants);
-        let decision = at_rest(&enrolment, &rule, &lists)
-            .admit(&candidate(&name(0), b"a", address(1)), evidence)
-            .unwrap();
-        assert_eq!(decision.basis == Basis::Record, !has_other_grants);
+    let (enrolment, lists, rule) = (Table(vec![own]), Lists::new(), rules(false));
+    for has_other_grants in [false, true] {
+        let step = at_rest(&enrolment, &rule, &lists).admit(
+            &candidate(&name(0), b"a", address(1)),
+            Ok(&join_token(has_other_grants)),
+        );
+        let decision = admitted(step.unwrap());
+        assert_eq!(decision.admission.basis == Basis::Record, !has_other_grants);
         assert_eq!(decision.replaced.len(), usize::from(has_other_grants));
     }
 }
 
 #[test]
-fn renamed_machine_without_a_list_replaces_its_earlier_record_but_a_copy_does_not() {
+fn key_that_a_caller_only_states_costs_no_node_its_record() {
     let (enrolment, lists, rule) = (
-        Enrolment(vec![record_of("a", None)]),
+        Table(vec![record_of("a", None)]),
         Lists::new(),
-        rule("web", false),
+        rules(false),
     );
-    // In the last row, the caller is at the address of one node, and states the key of another.
-    for (former, is_renamed, replaces) in [(0, false, false), (0, true, true), (1, true, false)] {
-        let (former, name) = (name(former), name(1));
-        let candidate = Candidate {
-            former_key: Some(b"a"),
-            former_name: Some(&former),
-            is_renamed,
-            ..candidate(&name, b"b", address(1))
-        };
-        let decision =
-            at_rest(&enrolment, &rule, &lists).admit(&candidate, Evidence::Group("web".to_owned()));
-        assert_eq!(decision.unwrap().replaced == enrolment.0, replaces);
-    }
+    let (former, name) = (name(0), name(1));
+    let candidate = Candidate {
+        former_key: Some(b"a"),
+        former_name: Some(&former),
+        ..candidate(&name, b"b", address(1))
+    };
+    let step = at_rest(&enrolment, &rule, &lists).admit(&candidate, Ok(&token_of(&rule, "web")));
+    assert_eq!(admitted(step.unwrap()).replaced, []);
 }
 
 #[test]
@@ -190,20 +213,17 @@ fn machine_without_an_address_keeps_its_name_and_is_named_to_a_newcomer() {
         is_complete: true,
         ..MachineList::default()
     };
-    let (lists, rule) = (
-        Lists::from([("web".to_owned(), list.into())]),
-        rule("web", true),
-    );
-    let enrolment = Enrolment(vec![record_of("a", Some(&own))]);
+    let (lists, rule) = (Lists::from([("web".to_owned(), list.into())]), rules(true));
+    let enrolment = Table(vec![record_of("a", Some(&own))]);
     let (situation, name) = (at_rest(&enrolment, &rule, &lists), name(0));
     let review = situation.review(&candidate(&name, b"a", address(1)), "web");
-    assert_eq!(review.refusal, Some(Refusal::NoList("web".to_owned())));
+    assert_eq!(review.err(), Some(Refusal::NoList("web".to_owned())));
 
     let newcomer = candidate(&name, b"b", address(2));
     let refusal = situation
-        .admit(&newcomer, Evidence::Group("web".to_owned()))
+        .admit(&newcomer, Ok(&token_of(&rule, "web")))
         .unwrap_err();
-    let condition = decide::Condition::Listed(vec!["100".to_owned()]);
+    let condition = Condition::Listed(vec!["100".to_owned()]);
     assert_eq!(
         refusal,
         Refusal::Unmet {
@@ -211,9 +231,8 @@ fn machine_without_an_address_keeps_its_name_and_is_named_to_a_newcomer() {
             condition
         }
     );
-    let by_token = Evidence::JoinToken([1; 32], Grants::Same);
     assert!(matches!(
-        situation.admit(&newcomer, by_token),
+        situation.admit(&newcomer, Ok(&join_token(false))),
         Err(Refusal::OwnerRuns { .. })
     ));
 }

@@ -1,7 +1,8 @@
 //! Tries everything that two machines and a cluster can have stored about two names. No history is
 //! assumed, so this covers whatever pruning, restores, images and lost disks leave behind.
 
-use super::proving::{Credentials, Occasion, proves};
+use quorate_enrol::decide::proving::{Credentials, Occasion, proves};
+
 use super::*;
 
 /// A mistake that the search must find.
@@ -53,15 +54,14 @@ fn record(name: usize, key: u8, machine: usize) -> Record {
 
 /// Decides about a machine whose verified proof leads to the record `new`.
 fn admit(
-    enrolment: &Enrolment,
+    enrolment: &Table,
     new: &Record,
     origin: Origin,
     holder: &dyn Fn(&NodeName) -> Holder,
-) -> Result<Decision, Refusal> {
+) -> Result<Replacement, Refusal> {
     let situation = Situation {
-        enrolment,
-        rules: Vec::new(),
-        methods: Vec::new(),
+        records: enrolment,
+        rules: &RuleSet::default(),
         lists: &Lists::new(),
         holder,
     };
@@ -69,16 +69,19 @@ fn admit(
         origin,
         ..candidate(&new.name, &new.public_key, address(0))
     };
-    let admitted = Admitted {
-        method: new.method.clone(),
-        instance: new.instance.clone(),
-        proof: new.proofs.first().copied(),
+    let claim = Claim {
+        rule: Rule::of_method(new.method.clone()),
+        admitted: Admitted {
+            method: new.method.clone(),
+            instance: new.instance.clone(),
+            proof: new.proofs.first().copied(),
+        },
     };
-    situation.admit(&candidate, Evidence::Verified(admitted))
+    situation.admit(&candidate, Ok(&claim)).map(admitted)
 }
 
 impl World {
-    fn enrolment(&self) -> Enrolment {
+    fn enrolment(&self) -> Table {
         let named = self.records.iter().enumerate();
         let records = named.filter_map(|(name, it)| {
             let (key, machine, is_revoked) = (*it)?;
@@ -87,7 +90,7 @@ impl World {
                 ..record(name, key, machine)
             })
         });
-        Enrolment(records.collect())
+        Table(records.collect())
     }
 
     fn member(&self, name: usize) -> Option<usize> {
@@ -150,10 +153,8 @@ impl World {
         decision
             .replaced
             .retain(|_| flaw != Flaw::RecordsNeverYield);
-        let is_in_use = holder(&decision.record.name) == Holder::Other;
-        enrolment
-            .write(decision.record, &decision.replaced, is_in_use)
-            .then_some(())?;
+        let is_in_use = holder(&decision.admission.record.name) == Holder::Other;
+        enrolment.write(decision, is_in_use).then_some(())?;
         self.records = NAMES.map(|name| {
             let it = enrolment.record(name)?;
             Some((
@@ -323,7 +324,7 @@ fn record_that_is_its_nodes_only_way_in_does_not_yield_to_a_spent_or_weak_proof(
         method,
         ..record(name, key, 0)
     };
-    let enrolment = Enrolment(vec![with(Method::AutoConfig, 0, 1)]);
+    let enrolment = Table(vec![with(Method::AutoConfig, 0, 1)]);
     for (new, is_admitted) in [
         (with(Method::AutoConfig, 0, 2), false),
         (with(Method::AutoConfig, 1, 2), false),

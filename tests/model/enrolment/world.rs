@@ -1,11 +1,14 @@
 //! Two disks, three addresses and the groups `web` and `db`, and what can happen to them.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use super::*;
 
 pub(super) const GROUPS: [&str; 2] = ["web", "db"];
 pub(super) const SLOTS: usize = 3;
+
+/// Without and with a list for `web`.
+static RULES: LazyLock<[RuleSet; 2]> = LazyLock::new(|| [false, true].map(rules));
 
 /// A rule of an earlier version, which the search must find to be wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,8 +64,6 @@ pub(super) struct Disk {
     pub(super) token: Option<usize>,
     /// The name and key of its credentials.
     pub(super) stored: Option<(usize, u8)>,
-    /// The slot from which it last enrolled.
-    pub(super) called_from: usize,
     /// The key of the running owner of its name, whom it has lately met.
     pub(super) has_met: Option<u8>,
     /// Whether its agent is a member.
@@ -79,7 +80,7 @@ pub(super) struct World {
     pub(super) demand: Demand,
     pub(super) are_lists_down: bool,
     /// A record has `renewed_ms` 0 once it is old enough to expire.
-    pub(super) enrolment: Enrolment,
+    pub(super) enrolment: Table,
     pub(super) old_rule: Option<OldRule>,
 }
 
@@ -105,12 +106,8 @@ pub(super) enum Event {
 }
 
 impl World {
-    pub(super) fn rules(&self) -> [TokenRule; 2] {
-        let mut web = rule("web", self.demand == Demand::List);
-        if self.demand == Demand::Networks {
-            web.networks = vec![address(0), address(1)];
-        }
-        [web, rule("db", true)]
+    fn rules(&self) -> &'static RuleSet {
+        &RULES[usize::from(self.demand == Demand::List)]
     }
 
     pub(super) fn machine(&self, slot: usize) -> RunningMachine {
@@ -149,7 +146,7 @@ impl World {
         &self,
         disk: usize,
         lists: &Lists,
-        call: impl FnOnce(&Situation<'_>) -> T,
+        call: impl FnOnce(&Situation<'_, Table>) -> T,
     ) -> T {
         let holder = |name: &NodeName| {
             let has_name = |it: &Disk| it.is_member && NAMES[it.name] == name.as_str();
@@ -159,11 +156,9 @@ impl World {
                 None => Holder::Nobody,
             }
         };
-        let rules = self.rules();
         call(&Situation {
-            enrolment: &self.enrolment,
-            rules: rules.iter().collect(),
-            methods: Vec::new(),
+            records: &self.enrolment,
+            rules: self.rules(),
             lists,
             holder: &holder,
         })
@@ -193,12 +188,7 @@ impl World {
     }
 
     /// What the leader decides if the agent on a disk calls now.
-    pub(super) fn decide(&self, disk: usize) -> Result<Decision, Refusal> {
-        self.decide_and_give_up(disk).0
-    }
-
-    /// Also returns the record that a refused machine gives up.
-    fn decide_and_give_up(&self, disk: usize) -> (Result<Decision, Refusal>, Option<Record>) {
+    pub(super) fn decide(&self, disk: usize) -> Result<Step, Refusal> {
         let it = self.disks[disk];
         let own = it.stored.filter(|(name, _)| *name == it.name);
         let mut former = it
@@ -215,49 +205,40 @@ impl World {
         let candidate = Candidate {
             former_key: former.as_ref().map(|(_, key)| key.as_slice()),
             former_name: former.as_ref().map(|(name, _)| name),
-            is_renamed: it.called_from == it.slot,
             has_met_owner: self.has_met_owner(disk)
                 && self.old_rule != Some(OldRule::NamesakeForgetsOwner),
             now_ms: 1,
             ..candidate(&name, &key, address(it.slot))
         };
         let shown = it.token.map(|group| GROUPS[group]);
-        let evidence = shown.map_or(Evidence::Nothing(Refusal::NoToken), |group| {
-            Evidence::Group(group.to_owned())
-        });
+        let claim = shown.map(|group| token_of(self.rules(), group));
         let decided = self.with_situation(disk, &self.lists(), |situation| {
             let other = shown.filter(|group| {
                 self.accepted(disk)
                     .is_some_and(|own| own.method.group() != Some(group))
             });
             match other.filter(|_| self.old_rule == Some(OldRule::TokenJudgesRenewal)) {
-                Some(group) if let Some(refusal) = situation.review(&candidate, group).refusal => {
+                Some(group) if let Err(refusal) = situation.review(&candidate, group) => {
                     Err(refusal)
                 }
-                _ => situation.admit(&candidate, evidence.clone()),
+                _ => situation.admit(&candidate, claim.as_ref().ok_or(&Refusal::NoToken)),
             }
         });
-        if matches!(decided, Err(Refusal::OwnerRuns { .. }))
-            && self.old_rule == Some(OldRule::NameIgnoresList)
-        {
-            let mut forgotten = self.clone();
-            forgotten.enrolment.0.retain(|record| record.name != name);
-            let decided = forgotten.decide(disk).map(|mut decision| {
-                decision
-                    .replaced
-                    .extend(self.enrolment.record(name.as_str()).cloned());
-                decision
-            });
-            return (decided, None);
+        match (self.old_rule, decided) {
+            (Some(OldRule::NameIgnoresList), Err(Refusal::OwnerRuns { .. })) => {
+                let mut forgotten = self.clone();
+                forgotten.enrolment.0.retain(|record| record.name != name);
+                let mut change = admitted(forgotten.decide(disk)?);
+                change.replaced.extend(self.enrolment.named(&name).cloned());
+                Ok(Step::Admit(change))
+            }
+            (Some(OldRule::WaitingMachineKeepsName), Ok(Step::FreeName(freeing)))
+                if freeing.replaced[0].name != name =>
+            {
+                Err(Refusal::OwnerMayReturn)
+            }
+            (_, decided) => decided,
         }
-        let refusal = decided.as_ref().err();
-        let refusal = refusal.filter(|_| self.old_rule != Some(OldRule::WaitingMachineKeepsName));
-        let given_up = refusal.and_then(|refusal| {
-            self.with_situation(disk, &self.lists(), |situation| {
-                situation.given_up(&candidate, &evidence, refusal).cloned()
-            })
-        });
-        (decided, given_up)
     }
 
     fn owner_key(&self, disk: usize) -> Option<u8> {
@@ -274,17 +255,6 @@ impl World {
             .is_some_and(|key| self.owner_key(disk) == Some(key))
     }
 
-    fn give_up(&mut self, old: Record) {
-        if old.instance.is_empty() {
-            self.enrolment.0.retain(|record| *record != old);
-        } else {
-            assert!(
-                self.enrolment
-                    .write(old.superseded().unwrap(), &[old], false)
-            );
-        }
-    }
-
     fn run(&mut self, disk: usize) {
         let (it, other) = (self.disks[disk], self.disks[1 - disk]);
         self.slots[it.slot].is_running = true;
@@ -293,37 +263,30 @@ impl World {
         if is_name_in_use && it.stored.is_some_and(|(name, _)| name == it.name) {
             return;
         }
-        let (decided, given_up) = self.decide_and_give_up(disk);
-        if let Some(old) = given_up {
-            self.give_up(old);
-        }
+        let decided = loop {
+            match self.decide(disk) {
+                Ok(Step::FreeName(freeing)) => assert!(self.enrolment.write(freeing, false)),
+                decided => break decided.map(admitted),
+            }
+        };
         if is_name_in_use && matches!(decided, Err(Refusal::Stored(_))) {
             self.disks[disk].has_met = self.owner_key(disk);
         }
-        let Ok(Decision {
-            record,
-            mut replaced,
-            superseded,
-            ..
-        }) = decided
-        else {
+        // Nobody waits for the earlier name of a renamed machine.
+        if decided.as_ref().err().is_none_or(Refusal::awaits_name)
+            && let Some((_, former_key)) = it.stored.filter(|(name, _)| *name != it.name)
+        {
+            let has_met = &mut self.disks[1 - disk].has_met;
+            has_met.take_if(|key| *key == former_key);
+        }
+        let Ok(change) = decided else {
             self.disks[disk].is_member = false;
             return;
         };
-        if let Some(owner) = superseded {
-            replaced.retain(|record| *record != owner);
-            assert!(
-                self.enrolment
-                    .write(owner.superseded().unwrap(), &[owner], false)
-            );
-        }
-        let key = record.public_key[0];
-        assert!(
-            self.enrolment.write(record, &replaced, is_name_in_use),
-            "{self:?}"
-        );
+        let key = change.admission.record.public_key[0];
+        assert!(self.enrolment.write(change, is_name_in_use), "{self:?}");
         (self.disks[disk].stored, self.disks[disk].is_member) = (Some((it.name, key)), true);
-        (self.disks[disk].called_from, self.disks[disk].has_met) = (it.slot, None);
+        self.disks[disk].has_met = None;
     }
 
     /// Reviews every group once, and returns the disks that do not meet a rule.
@@ -349,17 +312,10 @@ impl World {
                 };
                 let review =
                     self.with_situation(disk, &lists, |situation| situation.review(&node, group));
-                reported.extend(
-                    review
-                        .refusal
-                        .filter(|it| !matches!(it, Refusal::NoList(_)))
-                        .map(|_| disk),
-                );
-                if let Some(Decision {
-                    record, replaced, ..
-                }) = review.change
-                {
-                    assert!(self.enrolment.write(record, &replaced, true), "{self:?}");
+                match review {
+                    Ok(change) => assert!(self.enrolment.write(change, true), "{self:?}"),
+                    Err(Refusal::NoList(_)) => {}
+                    Err(_) => reported.push(disk),
                 }
             }
             let absent: Vec<_> = self
@@ -400,7 +356,8 @@ impl World {
         if self.enrolment.record(name).is_none()
             && self.old_rule != Some(OldRule::EveryRecordExpires)
         {
-            self.enrolment.write(record_of(name, None), &[], false);
+            let revoking = Replacement::new(record_of(name, None), Basis::Verified);
+            self.enrolment.write(revoking, false);
         }
         let mut records = self.enrolment.0.iter_mut();
         records

@@ -217,7 +217,11 @@ impl CredentialRenewer {
             || is_rejected
             || has(|it| matches!(it, Fault::Theirs(_)))
             || self.inherited.is_some() && self.components.access.tokens.is_issued_refused();
-        let Some(renewed) = self.joiner.renew(is_doubtful, self.has_new_settings).await else {
+        let Some(renewed) = self
+            .joiner
+            .renew(is_doubtful || self.has_new_settings)
+            .await
+        else {
             self.renewal = Backoff::default();
             return;
         };

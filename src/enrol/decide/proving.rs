@@ -1,8 +1,8 @@
-//! When a client sends a proof (ADR 40). `tests/model` includes this file.
+//! When a client sends a proof (ADR 40).
 
 /// What a joiner has for the name under which it runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Credentials {
+pub enum Credentials {
     /// Nothing. What it has for another name stays on disk until a server issues something new.
     Missing,
     /// They are due for renewal, a server has refused them, or the servers' CAs have changed.
@@ -12,7 +12,7 @@ pub(super) enum Credentials {
 
 /// When a joiner considers sending a proof.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Occasion {
+pub enum Occasion {
     BeforeJoin,
     /// The agents at its join addresses have other gossip keys.
     KeyMismatch,
@@ -27,7 +27,7 @@ pub(super) enum Occasion {
 /// Whether a joiner sends a proof. `has_server` means that a server of its cluster is alive.
 ///
 /// What a successor issues replaces what the client has, so it asks none while it is served.
-pub(super) fn proves(credentials: Credentials, occasion: Occasion, has_server: bool) -> bool {
+pub fn proves(credentials: Credentials, occasion: Occasion, has_server: bool) -> bool {
     match occasion {
         Occasion::BeforeJoin => credentials == Credentials::Missing,
         Occasion::KeyMismatch => !has_server,
