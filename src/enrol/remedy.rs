@@ -62,7 +62,10 @@ pub(super) fn refuse(
         Refusal::Unmet {
             condition: Condition::Name(given),
             ..
-        } => other_name = given.parse().ok(),
+        } => {
+            other_name = given.parse().ok();
+            advice = rename(name.as_str(), given);
+        }
         Refusal::Unmet { .. } => advice += " If you do not know the machine, replace the token.",
         _ => {}
     }
@@ -192,7 +195,12 @@ fn unmet(group: &str, condition: &Condition, name: &NodeName, address: IpAddr) -
         ),
         Condition::Name(given) => Warning::new(
             format!("the group {group} does not allow the name {name}"),
-            rename(name.as_str(), given),
+            // A restart alone changes nothing, because the node renews by its key.
+            format!(
+                "To rename it to {given}, run `quorate secure-join forget {name}`. It then enrols again under \
+                 that name, unless its settings have a `node_name`; in that case, set that to {given} and \
+                 restart it instead."
+            ),
         ),
     }
 }

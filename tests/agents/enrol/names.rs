@@ -68,6 +68,35 @@ async fn machines_without_a_list_swap_their_names_one_after_the_other() {
 }
 
 #[tokio::test]
+#[ignore = "waits for several lists"]
+async fn advice_renames_a_node_whose_machine_was_renamed_in_the_list() {
+    let mut site = Site::new().await;
+    let (api, query) = Hetzner::start().await;
+    api.lock().unwrap().set(&site.world, 2, "web", "running");
+    let token = site.group("web", &format!("-machines={query}web")).await;
+    let rule = std::fs::read_to_string(site.world.path("rules/web.hcl")).unwrap();
+    let named = rule.replace("services", "name = \"${instance_name}\"\nservices");
+    site.world.write("rules/web.hcl", &named);
+    site.start(&[]).await;
+    let mut flags = site.world.flags(2);
+    flags.retain(|flag| !flag.starts_with("-node="));
+    flags.extend([token, EAGER.to_owned(), site.world.list([1]).concat()]);
+    let _client = Agent::start_with(site.world.addr(2), flags, site.env.clone());
+    has_name(&site, "vm-2", 2).await;
+
+    api.lock().unwrap().servers[0].1["name"] = "shop".into();
+    site.run(&["reload"]).await;
+    site.warning(
+        "nodes-outside-rule",
+        "run `quorate secure-join forget vm-2`",
+    )
+    .await;
+    site.run(&["secure-join", "forget", "vm-2"]).await;
+    has_name(&site, "shop", 2).await;
+    site.warns("nodes-outside-rule", false).await;
+}
+
+#[tokio::test]
 async fn machine_that_has_met_the_owner_leaves_it_the_name_until_it_is_forgotten() {
     let mut site = Site::new().await;
     let token = site.group("web", &site.network()).await;
