@@ -7,7 +7,7 @@ use quorate_config::nearest;
 pub(super) const GROUPS: [(&str, &str); 6] = [
     (
         "Run an agent",
-        "agent setup preflight validate config reload leave",
+        "agent setup preflight validate config reload leave reset",
     ),
     (
         "See how the cluster is doing",

@@ -41,6 +41,7 @@ mod preflight;
 mod process;
 mod progress;
 mod reload;
+mod reset;
 mod rotation;
 mod rtt;
 mod screen;
@@ -184,6 +185,7 @@ enum Command {
     Status(status::Status),
     Ui(ui::Ui),
     Reload(reload::Reload),
+    Reset(reset::Reset),
     /// Read, write and delete keys
     #[command(subcommand, arg_required_else_help = true)]
     Kv(kv::Kv),
@@ -347,6 +349,7 @@ impl Command {
             Self::Logout(logout) => logout.run(world).await,
             Self::SecureJoin(command) => command.run(world).await,
             Self::Ui(ui) => ui.run(world).await,
+            Self::Reset(reset) => reset.run(world),
             Self::Rtt(rtt) => rtt.run(world).await,
             Self::Tls(tls) => tls.run(world),
             Self::Validate(validate) => validate.run(world),

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use data_encoding::HEXLOWER;
 use quorate_api::login::Failure;
+use quorate_base::datadir::Reset;
 use quorate_base::types::{JoinTokenText, NodeName, Warning};
 use quorate_config::Platform;
 use quorate_state::enrolment::{Method, NO_RECORD, refusal};
@@ -112,9 +113,10 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
         Refusal::EnrolledAs(other) => Warning::new(
             format!("{}, {other}", refusal::OTHER_NAME),
             format!(
-                "Each agent needs its own identity. If the data directory of {name} is a copy, move it \
-                 aside and restart the agent. If the machine was renamed, stop its earlier agent {other}; \
-                 once that has stopped, `quorate secure-join forget {other}` frees the machine."
+                "Each agent needs its own identity. If the data directory of {name} is a copy, go there, \
+                 {}. If the machine was renamed, stop its earlier agent {other}; \
+                 once that has stopped, `quorate secure-join forget {other}` frees the machine.",
+                Reset::ELSEWHERE
             ),
         ),
         Refusal::OwnerRuns { group, machine } => Warning::new(
@@ -150,9 +152,10 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
             "the node is a member of another cluster, which this one does not replace",
             format!(
                 "{name} needs no new credentials for this. If it should stay in its cluster, correct its \
-                 `retry_join`. To move it here, run `quorate setup -remove` on it, and set it up again. \
+                 `retry_join`. To move it here, go to its machine, {}. \
                  If these servers replace that cluster, it follows within a minute of \
-                 `quorate operator raft replace-cluster`; `quorate info -why` on the leader has the id."
+                 `quorate operator raft replace-cluster`; `quorate info -why` on the leader has the id.",
+                Reset::ELSEWHERE
             ),
         ),
     }

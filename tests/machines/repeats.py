@@ -127,10 +127,10 @@ def bad_days(program: Path) -> None:
         client.run("rm /etc/systemd/system/quorate.service.d/needs.conf; systemctl daemon-reload\n" + CLIENT_SETUP)
 
         await_healthy(first)
-        third.run(block("storage.md", "mv /opt/consul"))
+        third.run(block("storage.md", "quorate reset"))
         until("the server votes again", lambda: third.run("curl -fsS 127.0.0.1:8500/v1/status/ready"))
         await_healthy(first)
-        check("a server starts with its data directory moved aside", True)
+        check("a server returns after a reset", True)
 
         remove = block("setup.md", "setup -remove").strip()
         second.run("systemctl kill --signal=STOP quorate")

@@ -34,3 +34,17 @@ pub(crate) async fn quorate_with(args: &[&str], env: Vec<(String, String)>) -> O
         stderr: String::from_utf8(output.stderr).unwrap(),
     }
 }
+
+/// Runs the `quorate reset` that a message prints, through a shell and in another working directory.
+pub(crate) async fn follow_reset(message: &str) {
+    // The directory must be named, or the command would look for this machine's own agent.
+    let printed = message
+        .split('`')
+        .find_map(|quote| quote.strip_prefix("quorate reset -data-dir="));
+    let dir = printed.unwrap_or_else(|| panic!("no reset is advised: {message}"));
+    let script = format!(r#""$0" reset -data-dir={dir}"#);
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &script, super::our_program()]);
+    let output = shell.current_dir("/").output().await.unwrap();
+    assert!(output.status.success(), "{script}: {output:?}");
+}

@@ -30,7 +30,7 @@ mod world;
 mod writer;
 
 pub(crate) use agent::{Agent, from_to, our_program, time_of_day};
-pub(crate) use cli::{Output, quorate, quorate_with};
+pub(crate) use cli::{Output, follow_reset, quorate, quorate_with};
 pub(crate) use clock::Clock;
 pub(crate) use cluster::{
     Cluster, SOON, all_vote, founding, lead, leader_and_others, make_leader, ready, vote,

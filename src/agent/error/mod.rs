@@ -6,7 +6,7 @@ pub(crate) mod recover;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use quorate_base::datadir::DataDirError;
+use quorate_base::datadir::{DataDirError, Reset};
 use quorate_base::tls::TlsError;
 use quorate_dns::DnsError;
 use quorate_gossip::{GossipError, KeyError};
@@ -51,8 +51,9 @@ pub enum AgentError {
     /// acknowledged writes could be lost.
     #[error(
         "the data directory {} belongs to a member of a cluster, but its raft log is gone; \
-         restore it, or move the whole directory aside, and the server comes back as a new one",
-        dir.display()
+         restore it, or, to rejoin as a new server, {}",
+        dir.display(),
+        Reset::of(dir)
     )]
     LogLost {
         /// The data directory.
@@ -67,10 +68,11 @@ pub enum AgentError {
         "refusing to rejoin cluster because server has been offline for more than the configured \
          server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the \
          setting if the other servers were offline too, because {} may hold the only copy of the \
-         data; only if the others are running and healthy, move that directory aside to rejoin \
-         as a new server; if it was not offline for that long, correct the clock, or remove \
+         data; only if the others are running and healthy, {}, so that it rejoins as a new \
+         server; if it was not offline for that long, correct the clock, or remove \
          last-seen.record from that directory if the clock was wrong earlier",
-        dir.display()
+        dir.display(),
+        Reset::of(dir)
     )]
     TooOld {
         /// Hours since the server last ran.

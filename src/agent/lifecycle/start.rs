@@ -506,9 +506,14 @@ async fn open_dir(host: &dyn Host, config: &Config) -> Result<DataDir, AgentErro
         if is_server {
             DataDir::check_not_consul(path.as_path())?;
         }
-        DataDir::open(Location::real(path.as_path()))
+        let dir = DataDir::open(Location::real(path.as_path()))?;
+        dir.finish_reset().map(|kept| (dir, kept))
     });
-    Ok(opened.await?)
+    let (dir, kept) = opened.await?;
+    if let Some(kept) = kept {
+        warn!(target: "agent", path = %kept.display(), "starting as a new agent after a reset, the former data is kept");
+    }
+    Ok(dir)
 }
 
 /// Checks that the gossip and server ports can be bound, before anything is written to disk.

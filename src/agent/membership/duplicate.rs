@@ -48,14 +48,14 @@ struct Duplicate {
 impl Duplicate {
     /// The original gets this advice too if its copy has started first.
     fn advice(self, dir: &DataDir) -> String {
+        let reset = dir.reset_advice();
         let dir = dir.path().map_or_default(PathBuf::from);
         format!(
             "this server has met a running server with its node id at {}, so it takes its data \
-             directory for a copy, and no longer starts with it. To join as a new server, move {} \
-             aside. To use this data instead, first stop the other server for good, or cut this one \
+             directory for a copy, and no longer starts with it. To join as a new server, \
+             {reset}. To use this data instead, first stop the other server for good, or cut this one \
              off from that cluster, and then run `rm '{}'`",
             self.other,
-            dir.display(),
             dir.join(format!("{RECORD}.record")).display()
         )
     }
@@ -94,7 +94,7 @@ pub(crate) async fn run(
         return;
     }
     let own = gossip.own();
-    let mut advice = advice(is_id_configured).to_owned();
+    let mut advice = advice(is_id_configured, &dir);
     // A blank server with a configured id may be a replacement that has started early.
     if let Some(server) = own.server()
         && (own.cluster.is_some() || !is_id_configured)
@@ -166,13 +166,14 @@ async fn until_certain(
 
 /// Advice for the operator about a duplicate node id. If the id is set in the configuration, that
 /// setting is to blame. Otherwise the data directory was copied.
-const fn advice(is_id_configured: bool) -> &'static str {
+fn advice(is_id_configured: bool, dir: &DataDir) -> String {
     if is_id_configured {
         "a live agent has the node id that is configured here: remove node_id (-node-id) from the \
          configuration, or set a different id"
+            .to_owned()
     } else {
-        "this data directory is a copy of a live agent's: move it aside, and the agent starts as a \
-         new one"
+        let reset = dir.reset_advice();
+        format!("this data directory is a copy of a live agent's; to join as a new one, {reset}")
     }
 }
 
@@ -195,7 +196,8 @@ mod tests {
 
     #[test]
     fn duplicate_id_advice_depends_on_id_source() {
-        let (configured, stored) = (advice(true), advice(false));
+        let dir = DataDir::memory();
+        let (configured, stored) = (advice(true, &dir), advice(false, &dir));
         assert!(configured.contains("node_id (-node-id)") && !configured.contains("directory"));
         assert!(stored.contains("directory") && !stored.contains("node_id"));
     }

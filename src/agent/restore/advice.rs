@@ -5,6 +5,7 @@ use std::fmt::Display;
 use quorate_autojoin::backup::decide::Cause;
 use quorate_autojoin::backup::observed::{Observed, Role};
 use quorate_autojoin::backup::{Fork, Location, Manifest};
+use quorate_base::datadir::Reset;
 use quorate_base::types::{ClusterId, Warning, short_list};
 use quorate_server::bucket::BucketError;
 
@@ -21,10 +22,11 @@ pub(super) struct Advice<'a> {
     /// An empty store counts as this server's own.
     manifest: Manifest,
     own: Option<ClusterId>,
+    reset: Reset<'a>,
 }
 
 impl<'a> Advice<'a> {
-    pub(super) fn new(observed: &'a Observed, place: &'a Location) -> Self {
+    pub(super) fn new(observed: &'a Observed, place: &'a Location, reset: Reset<'a>) -> Self {
         let own = observed.member.as_ref().map(|member| member.cluster);
         let empty = || Manifest::new(own.unwrap_or(const { ClusterId::new(0) }));
         Self {
@@ -32,6 +34,7 @@ impl<'a> Advice<'a> {
             place,
             manifest: observed.manifest.clone().unwrap_or_else(empty),
             own,
+            reset,
         }
     }
 
@@ -53,7 +56,7 @@ impl<'a> Advice<'a> {
             Cause::OtherKey => {
                 format!("the newest backup of cluster {old} is encrypted with another key")
             }
-            Cause::Released => released(old).line,
+            Cause::Released => released(old, self.reset).line,
             Cause::OtherSources => {
                 let entries = short_list(
                     manifest
@@ -114,7 +117,7 @@ impl<'a> Advice<'a> {
         let old = self.manifest.cluster;
         let command = command(old);
         let advice = match cause {
-            Cause::Released => return released(old),
+            Cause::Released => return released(old, self.reset),
             Cause::OtherKey => unusable(&BucketError::OtherKey(String::new()), old).advice,
             Cause::EmptyStore => {
                 "Mount the folder on this server, or correct its backup.url.".to_owned()
@@ -200,8 +203,9 @@ impl<'a> Advice<'a> {
                     .to_owned()
             }
             Cause::Behind(_) => format!(
-                "To restore that backup, stop all servers, move their data directories aside, and start \
-                 them. To go on with the older data, run {command} here."
+                "To restore that backup, stop all servers, run {} on each, and start \
+                 them. To go on with the older data, run {command} here.",
+                self.reset.command()
             ),
             Cause::EmptyStore => format!(
                 "If this is a new store, as for a drill, run {command} here. Otherwise correct backup.url, or mount its folder."
@@ -237,9 +241,10 @@ impl<'a> Advice<'a> {
         Warning::new(
             self.line(&Cause::Replaced),
             format!(
-                "{if_copied}To add this server to the successor, stop it, move its data directory aside, and start it. \
+                "{if_copied}To add this server to the successor, {}. \
                  To go on with this cluster instead, which loses the successor's writes, stop the \
-                 successor's servers, start most of this cluster's, and run {command} here."
+                 successor's servers, start most of this cluster's, and run {command} here.",
+                self.reset
             ),
         )
     }
@@ -322,11 +327,14 @@ pub(super) fn held(cluster: ClusterId, is_fenced: bool, why: &dyn Display) -> Wa
 }
 
 /// A server that does not know of the backup accepts `replace-cluster`, which cannot be taken back.
-pub(super) fn released(old: ClusterId) -> Warning {
+pub(super) fn released(old: ClusterId, reset: Reset<'_>) -> Warning {
     Warning::new(
         format!("cluster {old} has a backup, but was replaced on a server that did not know of it"),
-        "To restore the backup, stop all new servers, empty their data directories, and start them \
-         again. To start without data, give all new servers another backup.url.",
+        format!(
+            "To restore the backup, stop all new servers, run {} on each, and start them again. To \
+             start without data, give all new servers another backup.url.",
+            reset.command()
+        ),
     )
 }
 

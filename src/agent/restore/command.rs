@@ -232,7 +232,7 @@ impl Command<'_> {
             .clients_follow(old)
             == Some(true)
         {
-            refuse(released(old))
+            refuse(released(old, self.components.dir.reset_advice()))
         } else if backup.is_some_and(|name| !is_related(name)) {
             invalid(format!(
                 "that backup is not from cluster {old} or its predecessors"

@@ -216,7 +216,11 @@ impl<'a> Watcher<'a> {
         let backups = &self.components.backups;
         let role = observed.member.as_ref().map(|member| member.role);
         let is_leader = matches!(role, Some(Role::Leader(_)));
-        let advice = Advice::new(observed, &bucket.location);
+        let advice = Advice::new(
+            observed,
+            &bucket.location,
+            self.components.dir.reset_advice(),
+        );
         let cause = match stage {
             Stage::Blocked(cause) => Some(cause),
             _ => None,
@@ -317,7 +321,7 @@ impl<'a> Watcher<'a> {
             .work(move |dir| handed_over.store(dir))
             .await
         {
-            return warn!(target: "agent.backup", error = %chain(&error), "cannot set the raft data aside, will retry");
+            return warn!(target: "agent.backup", error = %chain(&error), "cannot take the raft data out of use, will retry");
         }
         warn!(target: "agent.backup", cluster_id = %self.cluster,
             "the quorum is lost for good, and the store has this server's data; restarting to restore it");

@@ -108,7 +108,11 @@ impl<'a> UninitialisedServer<'a> {
             .await
             .map_err(unreadable)?;
         lock(&components.backups.manifest).clone_from(&observed.manifest);
-        let advice = Advice::new(&observed, &bucket.location);
+        let advice = Advice::new(
+            &observed,
+            &bucket.location,
+            self.components.dir.reset_advice(),
+        );
         let with_backup = |warning| Wait {
             warning,
             finding: Some(BackupAvailability::Backup),

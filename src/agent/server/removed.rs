@@ -1,8 +1,6 @@
 //! Remembers on disk that an operator removed this server from its cluster. The server then refuses
 //! to start again with the same data directory.
 
-use std::path::PathBuf;
-
 use quorate_autojoin::why::Readiness;
 use quorate_base::datadir::DataDir;
 use quorate_base::telemetry::rfc3339;
@@ -28,15 +26,13 @@ impl Verdict {
         let RemovalEntry { removal, index } = &self.said;
         let through = removal.through.as_ref();
         let through = through.map_or_else(String::new, |name| format!(", through {name}"));
-        let dir = dir.path().map_or_default(PathBuf::from);
         format!(
             "removed: an operator removed this server (raft id {}) from cluster {} at {}{through} \
-             (raft index {index}); it cannot rejoin with this data: move the data directory {} \
-             away and start it again, and it joins as a new server",
+             (raft index {index}); it cannot rejoin with this data; to join as a new server, {}",
             removal.raft_id,
             self.cluster,
             rfc3339(removal.at_ms),
-            dir.display()
+            dir.reset_advice()
         )
     }
 }

@@ -109,7 +109,9 @@ pub(crate) fn refusal_at_start(dir: &DataDir, why: &str) -> String {
         .map_or_default(|path| path.join(format!("{RECORD}.record")));
     format!(
         "the secret file {why}. Put the cluster's current file back; `quorate secure-join rotate` \
-         changes its credentials. Only if that file is lost, delete {} to accept this one",
+         changes its credentials. If this is the current file, and the other servers have a \
+         leader, {}. Only if the current file is lost, delete {} to accept this one",
+        dir.reset_advice(),
         record.display()
     )
 }

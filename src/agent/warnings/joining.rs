@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::datadir::Reset;
 use quorate_base::tls::Fault;
 use quorate_base::types::{MemberStatus, Reason, Warning, WarningCode, short_list};
 use quorate_gossip::ConflictKind;
@@ -88,8 +89,11 @@ pub(super) fn duplicates(components: &Components) -> Option<Warning> {
     (!agents.is_empty()).then(|| {
         Warning::new(
             format!("a running member keeps these agents out: {}", short_list(agents)),
-            "`quorate members` shows the machine that is in. Stop the wrong one. If both should run, give one \
-             its own `node_name`, and an empty data directory if that is a copy.",
+            format!(
+                "`quorate members` shows the machine that is in. Stop the wrong one. If both should \
+                 run, give one its own `node_name`. If its disk is a copy, also {}.",
+                Reset::ELSEWHERE
+            ),
         )
     })
 }

@@ -1,6 +1,7 @@
 //! On a server, warns of trouble in the raft configuration that autopilot may not resolve.
 
 use quorate_autojoin::cloud::{META_CLOUD, META_ZONE, REGION_IS_ZONE};
+use quorate_base::datadir::Reset;
 use quorate_base::types::{MemberStatus, Warning, short_list};
 use quorate_gossip::members::{alive_servers, holder};
 use quorate_raft::{PeerStatus, Raft};
@@ -114,8 +115,8 @@ pub(super) fn conflict(components: &Components) -> Option<Warning> {
             Warning::new(
                 format!("{copy} has the raft id {id} of {original}, and is ignored"),
                 format!(
-                    "The data directory of {copy} is a copy. Stop {copy}, move that directory \
-                     aside, and start it again."
+                    "The data directory of {copy} is a copy. On that machine, {}.",
+                    Reset::ELSEWHERE
                 ),
             )
         })

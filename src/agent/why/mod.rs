@@ -12,7 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::warnings::TICK;
-use quorate_autojoin::why::{Readiness, diagnose};
+use quorate_autojoin::why::{Problem, Readiness, diagnose};
+use quorate_base::datadir::Reset;
 use quorate_base::host::every;
 use quorate_base::types::{Reason, WarningCode};
 use quorate_raft::view::RaftView;
@@ -53,7 +54,10 @@ pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
         facts.awaited = arrival
             .as_mut()
             .and_then(|arrival| arrival.awaited(&components.gossip.servers()));
-        let diagnosis = diagnose(&facts);
+        let mut diagnosis = diagnose(&facts);
+        for finding in &mut diagnosis.findings {
+            name_data_dir(&mut finding.problem, components.dir.reset_advice());
+        }
         let stall = facts.stall_warning();
         warnings.set(WarningCode::ReplicationStalled, stall);
         publish(&components.why.findings, diagnosis.findings);
@@ -66,6 +70,19 @@ pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
             _ = tick.tick(), if is_ready => {}
             () = sleep(POLL_INTERVAL), if !is_ready => {}
         }
+    }
+}
+
+/// The general advice of a reason code knows no paths, but the command has to work as it is printed.
+fn name_data_dir(problem: &mut Problem, reset: Reset<'_>) {
+    // The copy may be the other agent. A copy that ends prints its own command.
+    if problem.said.reason == Reason::NodeIdConflict && problem.remedy.is_none() {
+        return;
+    }
+    let general = problem.advice();
+    let own = general.replace(&Reset::ELSEWHERE.command(), &reset.command());
+    if own != general {
+        problem.remedy = Some(own);
     }
 }
 

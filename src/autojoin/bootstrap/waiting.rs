@@ -133,10 +133,9 @@ impl fmt::Display for Waiting {
             Self::NotAsked => f.write_str(
                 "this server has no bootstrap_expect and is waiting for a cluster to add it",
             ),
-            Self::LedgerLost => f.write_str(
-                "the data directory holds raft data but no record of its cluster; restore it \
-                 completely, or move it aside",
-            ),
+            Self::LedgerLost => {
+                f.write_str("the data directory holds raft data but no record of its cluster")
+            }
             Self::Ambiguous { clusters } => {
                 let clusters = short_list(clusters);
                 write!(f, "more than one cluster was found: {clusters}")

@@ -240,13 +240,13 @@ pub(super) fn remove_dir(dir: &Location, name: &str) -> Result<(), DataDirError>
 pub(super) fn move_into(dir: &Location, name: &str, to: &Location) -> Result<(), DataDirError> {
     let path = dir.join(name);
     path.rename(&to.join(name))
-        .map_err(failed("move aside", path.path()))?;
+        .map_err(failed("move", path.path()))?;
     sync_dir(to)?;
     sync_dir(dir)
 }
 
 /// Syncs a directory, so that changes to its entries are durable.
-fn sync_dir(dir: &Location) -> Result<(), DataDirError> {
+pub(super) fn sync_dir(dir: &Location) -> Result<(), DataDirError> {
     dir.sync_dir().map_err(failed("sync directory", dir.path()))
 }
 

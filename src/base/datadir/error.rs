@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::reset::{Reset, shell_word};
+
 /// The usual cause of a denied access: an earlier start or command as another user.
 fn ownership(error: &io::Error) -> &'static str {
     match error.kind() {
@@ -96,9 +98,9 @@ pub enum DataDirError {
     /// owns the log.
     #[error(
         "{} contains a raft log, but its raft-id file is missing; restore that file from a \
-         backup of this same agent, or move {} aside to start as a new agent",
+         backup of this same agent, or, to start as a new agent, {}",
         log.display(),
-        dir.display()
+        Reset::of(dir)
     )]
     OrphanLog {
         /// The directory of the log.
@@ -109,9 +111,11 @@ pub enum DataDirError {
     /// The directory holds the raft data of a Consul server.
     #[error(
         "{} holds the data of a Consul server, which Quorate cannot read; keep it, for it may be \
-         the only copy: start Consul on it, run `consul snapshot save FILE`, stop Consul and move \
-         that folder aside; then start Quorate and run `quorate snapshot restore FILE`",
-        log.display()
+         the only copy: start Consul on it, run `consul snapshot save FILE`, stop Consul and run \
+         `mv -T {} {}`; then start Quorate and run `quorate snapshot restore FILE`",
+        log.display(),
+        shell_word(log),
+        shell_word(&log.with_extension("consul"))
     )]
     Consul {
         /// The directory of Consul's raft data.
@@ -121,8 +125,9 @@ pub enum DataDirError {
 
 /// Returns instructions for recovering from damage to the file at `path`. Some files are only
 /// caches or extra safeguards, so the operator can simply delete them.
-fn advice(path: &Path) -> &'static str {
-    match path.file_name().and_then(|name| name.to_str()) {
+fn advice(path: &Path) -> String {
+    let reset = Reset::of(path.parent().unwrap_or(path));
+    let removal = match path.file_name().and_then(|name| name.to_str()) {
         Some("peers.record") => {
             "remove it, and the agent finds the servers through its join addresses"
         }
@@ -130,7 +135,7 @@ fn advice(path: &Path) -> &'static str {
             "remove it, and the agent recreates it; nothing else is lost"
         }
         Some("keyring.record" | "local.keyring") => {
-            "set `encrypt` to the cluster's current key, and move the file aside"
+            "set `encrypt` to the cluster's current key, and remove the file"
         }
         Some("acl-tokens.json") => {
             "check that the tokens in `acl.tokens` may be used, remove the file, and set the others \
@@ -148,9 +153,10 @@ fn advice(path: &Path) -> &'static str {
             "check that the clock is right and remove it, and the agent recreates it"
         }
         Some("cluster.record") => {
-            "remove it if founding.record is beside it (a server recreates it from that file) or \
-             if this is a client (it joins the cluster that it finds); otherwise move the data \
-             directory aside"
+            return format!(
+                "remove it if founding.record is beside it (a server recreates it from that file) \
+                 or if this is a client (it joins the cluster that it finds); otherwise {reset}"
+            );
         }
         Some("recovery.record") => {
             "a recovery was interrupted at an unknown step: restore the contents of the newest \
@@ -158,10 +164,13 @@ fn advice(path: &Path) -> &'static str {
              recover again"
         }
         _ => {
-            "restore it from a backup of this same agent, or move the data directory aside to \
-             start as a new agent (do not copy it from another agent)"
+            return format!(
+                "restore it from a backup of this same agent (never from another agent), or, to \
+                 start as a new agent, {reset}"
+            );
         }
-    }
+    };
+    removal.to_owned()
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@
 //! | `<name>.record` | one record, see [`DataDir::load`] |
 //! | `raft/` | the raft log and snapshots |
 //! | `former-<raft id>/` | the raft data from before the node id changed |
+//! | `reset-<number>/` | what the agent had before a [`Reset`] |
 //! | `services/`, `checks/` | what was registered over the API, see [`DataDir::files`] |
 //!
 //! All methods block, except for [`DataDir::work`]. Methods that write also wait for the disk.
@@ -24,11 +25,13 @@ mod envelope;
 mod error;
 mod folder;
 pub mod owner;
+mod reset;
 #[cfg(test)]
 mod tests;
 mod trial;
 
 pub use error::DataDirError;
+pub use reset::Reset;
 
 use std::fs::File;
 use std::net::SocketAddr;

@@ -107,7 +107,7 @@ impl DataDir {
         }
         Err(DataDirError::OrphanLog {
             log: dir.path().join(RAFT),
-            dir: dir.path().join(""),
+            dir: dir.path().to_owned(),
         })
     }
 

@@ -164,18 +164,18 @@ reasons! {
          certificate must be for `server.<datacenter>.consul`.";
     ClusterConflict, Refused, "cluster-conflict",
         "the others belong to another cluster",
-        "If this agent found them by mistake, correct `retry_join`. If it should join them, move \
-         its data directory aside and restart it; none of its old data is carried over. If their \
+        "If this agent found them by mistake, correct `retry_join`. If it should join them, stop \
+         it, run `quorate reset`, and start it; none of its old data is carried over. If their \
          cluster replaces a lost one, run `quorate operator raft replace-cluster OLD_ID` on a new \
          server, and all clients of the lost cluster move over.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
         "Give each cluster its own tag, so that `retry_join` finds only one cluster. If this agent \
-         is a new server, also move the data directory aside and restart the server.";
+         is a new server, also stop it, run `quorate reset`, and start it.";
     NodeIdConflict, Refused, "node-id-conflict",
         "two live agents have the same node id, and the one that came later is refused",
         "Stop the refused agent, or give it another `node_id`. If its data directory was copied \
-         from the other agent, move the copy aside, because the id is stored there. An agent \
+         from the other agent, run `quorate reset` on the copy, which gives it a new id. An agent \
          that has only changed its address gets in by itself.";
     NameConflict, Refused, "name-conflict",
         "two live agents have the same name, and the one that came later is refused",
@@ -214,8 +214,8 @@ reasons! {
          backup cannot be restored, `quorate status` says why.";
     LedgerLost, Founding, "ledger-lost",
         "the data directory holds raft data but no record of its cluster",
-        "If the other servers have a leader, move this server's data directory aside and restart \
-         the server, which then gets the data from the leader. Otherwise keep the directory, \
+        "If the other servers have a leader, stop this server, run `quorate reset`, and start \
+         it. It then gets the data from the leader. Otherwise keep the directory, \
          because it may hold the only copy of the data, and put back the complete directory from a \
          disk backup.";
     QuorumLost, Serving, "quorum-lost",
@@ -238,7 +238,7 @@ reasons! {
     Removed, Serving, "removed",
         "this server was removed from its cluster",
         "The server stops by itself, and does not start again with its old data. To add it back as \
-         a new server, move its data directory aside and start it.";
+         a new server, run `quorate reset`, and start it.";
 }
 
 impl fmt::Display for Reason {

@@ -97,7 +97,7 @@ codes! {
     "Servers" {
         OtherCluster, "other-cluster", While, "This agent has met another cluster or datacenter. Give each its own tag in `retry_join`, or [replace](recovery.md) one with the other.";
         SeveralBootstrap, "several-bootstrap", While, "Several servers may each create a cluster. Set `bootstrap_expect` to the number of servers.";
-        RaftIdConflict, "raft-id-conflict", While, "A server's data directory is a copy. Stop that server, and move the copy aside.";
+        RaftIdConflict, "raft-id-conflict", While, "A server's data directory is a copy. Stop that server, run `quorate reset` there, and start it.";
         DeadVoters, "dead-voters", After(10), "A voter has failed. Start or replace it.";
         FewVoters, "few-voters", After(10), "Fewer than `bootstrap_expect` servers vote. Start the missing ones, and stop no other.";
         VotersInOneZone, "voters-in-one-zone", While, "One zone holds most voters. Move a server to another zone.";

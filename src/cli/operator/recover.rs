@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_agent::recover::{self, Plan};
-use quorate_base::datadir::DataDir;
+use quorate_base::datadir::{DataDir, Reset};
 use quorate_base::types::{chain, short_list};
 use quorate_raft::offline::{StoredPeer, missing_log};
 
@@ -220,9 +220,11 @@ fn advice() -> Vec<String> {
          still running, it continues as the old cluster.",
         "If more than one server is left, run --plan on each. Choose the one whose last entry has \
          the highest term, and among those the highest index. Run --apply only on that server.",
-        "After: move the data directory of every other server aside and let it join. A server \
-         that still has its old data keeps it, but is rejected. Clients follow by \
-         themselves.",
+        &format!(
+            "After: on every other server, {}. A server that still has its old data keeps it, but \
+             is rejected. Clients follow by themselves.",
+            Reset::ELSEWHERE
+        ),
     ]
     .map(str::to_owned)
     .to_vec()

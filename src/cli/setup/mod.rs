@@ -19,7 +19,7 @@ mod tests;
 mod undo;
 mod wait;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
 use quorate_config::{CommandLine, Config, Mode};
@@ -95,6 +95,12 @@ pub(super) fn command() -> Command {
              -secret-file=cluster.secret\n  quorate setup -retry-join=servers.example.org \
              -join-token-file=web.token",
         )
+}
+
+/// The data directory that the files of this machine's service name.
+pub(super) fn data_dir() -> Option<PathBuf> {
+    let installed = CommandLine::of_paths(vec![CONFIG_DIR.into()]);
+    plan::load(&installed).ok()?.data_dir
 }
 
 pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {

@@ -16,8 +16,8 @@ use super::pages::leaves;
 use super::run_alone;
 use crate::cli::dashes::from_go_style;
 
-/// Adds what stands between backticks below `path`, outside comments and tests.
-fn collect(path: &Path, quotes: &mut BTreeSet<String>) {
+/// Adds the lines of code below `path`, outside comments and tests. A continued string is one line.
+fn collect(path: &Path, found: &mut BTreeSet<String>) {
     if path
         .file_name()
         .unwrap()
@@ -28,27 +28,29 @@ fn collect(path: &Path, quotes: &mut BTreeSet<String>) {
     }
     if path.is_dir() {
         for entry in fs::read_dir(path).unwrap() {
-            collect(&entry.unwrap().path(), quotes);
+            collect(&entry.unwrap().path(), found);
         }
     } else if path.extension().is_some_and(|extension| extension == "rs") {
         let text = fs::read_to_string(path).unwrap();
         let lines = text.lines().take_while(|line| *line != "mod tests {");
         let lines = lines.map(str::trim).filter(|line| !line.starts_with("//"));
         let code = lines.collect::<Vec<_>>().join("\n").replace("\\\n", "");
-        for line in code.lines() {
-            let spans = line.split('`').skip(1).step_by(2);
-            quotes.extend(spans.map(|quote| quote.replace("\\\"", "\"")));
-        }
+        found.extend(code.lines().map(str::to_owned));
     }
 }
 
 /// The quotes that match `pattern`, with `VALUE` for each argument of a format string.
 fn quotes(folders: &[&str], pattern: &str) -> Vec<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut all = BTreeSet::new();
+    let mut lines = BTreeSet::new();
     for folder in folders {
-        collect(&root.join(folder), &mut all);
+        collect(&root.join(folder), &mut lines);
     }
+    let all: BTreeSet<String> = lines
+        .iter()
+        .flat_map(|line| line.split('`').skip(1).step_by(2))
+        .map(|quote| quote.replace("\\\"", "\""))
+        .collect();
     let exempt = fs::read_to_string(root.join("src/cli/tests/not-advice.txt")).unwrap();
     let argument = Regex::new(r"\{[\w:?.]*\}").unwrap();
     let pattern = Regex::new(pattern).unwrap();
@@ -86,6 +88,24 @@ fn advised_commands_are_parsed() {
     let mut wrong = quotes(&["src", "providers"], "^quorate ");
     wrong.retain(|quote| !is_command(&mut root, quote));
     assert_eq!(wrong, [""; 0]);
+}
+
+/// `quorate reset` works wherever the data directory is, and a `mv` or `rm` does not.
+#[test]
+fn no_message_or_page_advises_to_move_or_empty_a_data_directory() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut lines = BTreeSet::new();
+    collect(&root.join("src"), &mut lines);
+    lines.retain(|line| line.contains('"'));
+    for entry in fs::read_dir(root.join("docs")).unwrap() {
+        let page = fs::read_to_string(entry.unwrap().path()).unwrap_or_default();
+        lines.extend(page.lines().map(str::to_owned));
+    }
+    let moves = r"\bmove\b[^.;]* aside\b|\bmove\b[^.;]* directory( \S+)? away\b";
+    let empties = r"\b(empty|wipe|clear) (its|their|the|that|this server's) (data )?director";
+    let prose = Regex::new(&format!("(?i){moves}|{empties}")).unwrap();
+    lines.retain(|line| prose.is_match(line));
+    assert_eq!(lines, BTreeSet::new());
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_base::datadir::Reset;
 use quorate_base::types::RaftId;
 
 /// Why the log cannot be opened. Its files are unchanged, unless an I/O error interrupted a repair.
@@ -13,7 +14,8 @@ pub enum LogError {
     /// Using the file would make this node treat the other node's votes and entries as its own.
     #[error(
         "the raft log in {path} belongs to raft node {owner}, not to {own}; give this agent its \
-         own complete data directory, or an empty one"
+         own complete data directory, or, {}",
+        rejoin(path)
     )]
     Foreign {
         /// The log directory, or the affected file.
@@ -34,7 +36,7 @@ pub enum LogError {
     /// A file has a corrupt record, other than a torn write at the end of the log.
     #[error(
         "the raft log file {file} is damaged at byte {at}: {reason}; {}",
-        WIPE_ADVICE
+        rejoin(file)
     )]
     Damaged {
         /// The file.
@@ -47,7 +49,7 @@ pub enum LogError {
     /// Part of the log is missing.
     #[error(
         "the raft log in {path} has a gap: {hole}; restore the missing file, or {}",
-        WIPE_ADVICE
+        rejoin(path)
     )]
     Hole {
         /// The directory.
@@ -64,7 +66,7 @@ pub enum LogError {
          remove {} to continue without that data",
         index(*last),
         index(*synced_last),
-        WIPE_ADVICE,
+        rejoin(path),
         mark.display()
     )]
     Shortened {
@@ -86,7 +88,7 @@ pub enum LogError {
     #[error(
         "snapshots exist, but the raft log in {path} is missing; restore it, or {}; if no other \
          server has the data, run `quorate operator raft recover` to continue from the snapshot",
-        WIPE_ADVICE
+        rejoin(path)
     )]
     Gone {
         /// The directory of the log.
@@ -114,8 +116,10 @@ impl LogError {
 
 /// The remedy when a server has lost data. It deletes nothing, because the others may have lost
 /// theirs too.
-const WIPE_ADVICE: &str = "if other servers have the data, move the whole data directory aside \
-    to rejoin as a new server";
+fn rejoin(path: &Path) -> String {
+    let reset = Reset::of_raft_file(path);
+    format!("if other servers have the data, {reset}, so that it rejoins as a new server")
+}
 
 fn index(index: Option<u64>) -> String {
     index.map_or_else(String::new, |index| format!(" (index {index})"))

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use quorate_base::datadir::Reset;
 use quorate_base::types::remedy;
 
 /// A snapshot that cannot be read or written.
@@ -32,14 +33,15 @@ pub enum SnapshotError {
         reason: String,
     },
     /// Entries are missing between the newest readable snapshot and the start of the log. The
-    /// operator must either put back a newer snapshot file, or wipe this server and let it rejoin
+    /// operator must either put back a newer snapshot file, or reset this server and let it rejoin
     /// the cluster.
     #[error(
         "the raft log in {} begins after index {purged} and no snapshot in {dir} covers it{}; \
-         restore the snapshot file, or, if other servers have the data, move the whole data \
-         directory aside to rejoin as a new server",
+         restore the snapshot file, or, if other servers have the data, {}, so that it \
+         rejoins as a new server",
         dir.with_file_name("log").display(),
-        not_readable(damaged)
+        not_readable(damaged),
+        Reset::of_raft_file(dir)
     )]
     Gap {
         /// The directory of the snapshots.

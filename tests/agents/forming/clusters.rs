@@ -1,7 +1,7 @@
 //! Two clusters side by side: no address, data directory, join list or operator can merge them.
 
 use super::pair::{Pair, Seal, names_both, refused};
-use crate::support::{Agent, eventually, quorate};
+use crate::support::{Agent, eventually, follow_reset, quorate};
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
@@ -160,9 +160,8 @@ async fn blank_agent_between_two_clusters_joins_neither() {
         // Following the advice must work: list only one cluster, and start without the data.
         let told = torn.get_json("/v1/agent/why").await;
         let advice = told["Advice"].as_str().unwrap();
-        assert!(advice.contains("move the data directory aside"), "{told}");
         torn.kill().await;
-        pair.world.wipe(21);
+        follow_reset(advice).await;
         pair.start("z1", 21, &[1, 2, 3], is_server);
         eventually("z1 is in x", || async {
             let id = pair.agent("z1").stat("quorate", "cluster_id").await;

@@ -179,7 +179,8 @@ async fn original_whose_copy_started_first_returns_by_the_printed_command() {
     servers[0].restart();
     assert_eq!(servers[0].ended().await, Some(1));
     let line = servers[0].logged("agent failed").await;
-    let command = line.split('`').nth(1).expect("the message has a command");
+    let command = line.split('`').find(|quote| quote.starts_with("rm "));
+    let command = command.expect("the message has a command");
     copy.kill().await;
     servers[1].write("without-the-copy", "1").await;
     let done = std::process::Command::new("sh")

@@ -1,7 +1,7 @@
 //! A server that an operator removed does not come back with the same disk. The same with a cut
 //! network is tested in `partition`.
 
-use crate::support::{Agent, SOON, STEADY, World, eventually, quorate, vote};
+use crate::support::{Agent, SOON, STEADY, World, eventually, follow_reset, quorate, vote};
 
 /// Removes the server at an address through another agent, and waits until the raft configuration
 /// no longer has it.
@@ -21,7 +21,7 @@ async fn configuration(at: &Agent) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn server_removed_while_down_stops_until_wiped() {
+async fn server_removed_while_down_stops_until_it_is_reset() {
     let world = World::new();
     let mut servers = world.servers(3, &[SOON, STEADY]);
     for server in &servers {
@@ -48,7 +48,7 @@ async fn server_removed_while_down_stops_until_wiped() {
     let line = servers[2]
         .logged("removed: an operator removed this server")
         .await;
-    for part in ["through n1", &cluster, "move the data directory", "data-3"] {
+    for part in ["through n1", &cluster] {
         assert!(line.contains(part), "{part}: {line}");
     }
     eventually("it left", || async {
@@ -66,7 +66,7 @@ async fn server_removed_while_down_stops_until_wiped() {
     assert!(!servers[2].log_text().contains("agent running"));
     assert!(world.path("data-3/raft-id").exists());
 
-    world.wipe(3);
+    follow_reset(&line).await;
     servers[2].restart();
     vote(&servers.iter().collect::<Vec<_>>()).await;
     servers[2].holds("after/the/restart").await;

@@ -9,6 +9,7 @@ pub(crate) mod lost_quorum;
 pub(crate) mod moved;
 mod peers_json;
 pub(crate) mod replacement;
+mod reset;
 mod reverted;
 mod slow_disks;
 mod snapshots;

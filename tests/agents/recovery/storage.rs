@@ -243,7 +243,7 @@ async fn corrupt_file_error_names_file_and_remedy() {
             assert!(!said.contains("::"), "no name of a function: {said}");
             let can_be_missed = ["generation.record", "cluster.record"];
             let can_be_missed = can_be_missed.iter().any(|name| file.ends_with(name));
-            let advice = ["data directory aside", "remove it"][usize::from(can_be_missed)];
+            let advice = ["`quorate reset -data-dir=", "remove it"][usize::from(can_be_missed)];
             assert!(said.contains(advice), "{said}");
         }
         fs::write(file, good).unwrap();

@@ -5,6 +5,7 @@ pub(super) mod versions;
 
 use std::net::SocketAddr;
 
+use quorate_base::datadir::Reset;
 use quorate_base::tls::Tls;
 use quorate_base::types::{Announcement, MemberStatus, Reason, Warning, short_list};
 use quorate_gossip::members::alive_servers;
@@ -83,16 +84,19 @@ fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) 
         other.addr
     );
     if components.membership.predecessors().clients_follow(theirs) == Some(true) {
-        let advice = "This cluster is already named as its successor, so its clients follow, and this \
-                      warning ends by itself. Only if one of its servers still runs, stop that and move \
-                      its data directory aside.";
-        return Some(Warning::new(line, advice.to_owned()));
+        let advice = format!(
+            "This cluster is already named as its successor, so its clients follow, and this warning \
+             ends by itself. Only if one of its servers still runs, go there, {}.",
+            Reset::ELSEWHERE
+        );
+        return Some(Warning::new(line, advice));
     }
     if components.membership.predecessors().contains(theirs) {
         let advice = "This cluster is named as its successor, and holds its clients until the backup \
                       is restored. See the warning clients-held or restore-waiting.";
         return Some(Warning::new(line, advice));
     }
+    let reset = components.dir.reset_advice();
     if own
         .server()
         .is_some_and(|role| role.bootstrap || role.expect == Some(1))
@@ -100,9 +104,9 @@ fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) 
         let advice = format!(
             "Each server with `-bootstrap` or `bootstrap_expect = 1` may create a cluster of its own. \
              If two clusters are intended, give each its own tag or list in `retry_join`. If one is, \
-             only one server's data can stay: keep that server, and on each other one stop the agent, \
-             move the data directory aside, set `bootstrap_expect` to the number of servers, and start \
-             it. If that cluster is lost, and this one replaces it, run `quorate operator raft \
+             only one server's data can stay: keep that server, and on each other one set \
+             `bootstrap_expect` to the number of servers, {reset}. \
+             If that cluster is lost, and this one replaces it, run `quorate operator raft \
              replace-cluster {theirs}` here."
         );
         return Some(Warning::new(line, advice));
@@ -111,7 +115,7 @@ fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) 
     let after_recovery = match own.server() {
         Some(_) => format!(
             "Run `quorate info` on that agent. If it lists {ours} under `replaces`, as after a \
-             recovery, this server's data is outdated: stop it, and move its data directory aside. \
+             recovery, this server's data is outdated: {reset}. \
              If instead this cluster replaces that one, run `{command} {theirs}` here: its clients \
              then follow and lose sight of its data."
         ),
@@ -147,8 +151,9 @@ fn other_datacenter(
         format!(
             "If both datacenters are intended, give each its own tag or list in `retry_join`, and \
              link them with `retry_join_wan`. If {name} belongs in the other one, its servers have \
-             formed a cluster by mistake: stop them, correct `datacenter`, move their data \
-             directories aside, and start them. Otherwise correct `datacenter` at {}.",
+             formed a cluster by mistake: stop them, correct `datacenter`, run {} on each, \
+             and start them. Otherwise correct `datacenter` at {}.",
+            components.dir.reset_advice().command(),
             refusal.address
         ),
     ))

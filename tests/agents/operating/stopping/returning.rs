@@ -147,8 +147,9 @@ async fn server_past_rejoin_age_exits() {
     assert!(line.contains("server_rejoin_age_max (168h0m0s)"), "{line}");
     assert!(line.contains("192 hours ago"), "{line}");
     let keep = line.find("raise the setting if the other servers were offline too");
-    let aside = line.find("only if the others are running and healthy, move that directory aside");
-    assert!(keep.is_some() && keep < aside, "{line}");
+    let reset =
+        line.find("only if the others are running and healthy, stop the agent, run `quorate reset");
+    assert!(keep.is_some() && keep < reset, "{line}");
     let flags = ["-server", "-hcl=server_rejoin_age_max = \"200h\""];
     let server = world.agent(3, &flags);
     assert_eq!(server.read("before").await, (200, "1".to_owned()));

@@ -189,7 +189,7 @@ async fn cluster_that_was_replaced_without_its_backup_is_not_formed_empty() {
     unaware.kill().await;
     let aware = site.server(2);
     explains(&aware, &["founding-blocked", "did not know of it"]).await;
-    site.refuses(2, &id, "empty their data directories").await;
+    site.refuses(2, &id, "run `quorate reset -data-dir=").await;
 }
 
 #[tokio::test]

@@ -92,9 +92,10 @@ pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     let peers = configuration(entries, &found.stored)?;
     if peers.iter().all(|peer| peer.id != found.raft_id) {
         return Err(invalid(format!(
-            "it leaves out this server, whose raft id is {}; add it, or leave the server stopped \
-             and move its data directory aside before it starts again",
-            found.raft_id
+            "it leaves out this server, whose raft id is {}; add it, or, to rejoin as a \
+             new server, {}",
+            found.raft_id,
+            dir.reset_advice()
         )));
     }
     let to = next_cluster(found.cluster, &found.stored, &peers);

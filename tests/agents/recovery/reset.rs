@@ -1,0 +1,122 @@
+//! `quorate reset` heals as it is printed, keeps the data, and leaves a running agent alone.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use crate::support::{SOON, World, eventually, follow_reset, quorate, ready, vote};
+
+fn entries(dir: &Path) -> Vec<String> {
+    let entries = fs::read_dir(dir).unwrap();
+    let mut names: Vec<String> = entries
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect();
+    names.sort();
+    names
+}
+
+#[tokio::test]
+async fn server_that_does_not_start_returns_by_the_printed_command() {
+    let world = World::new();
+    let mut servers = world.servers(3, &[SOON]);
+    servers[0].write("before", "1").await;
+    for part in ["node-id", "founding.record", "raft/log"] {
+        vote(&servers.iter().collect::<Vec<_>>()).await;
+        servers[2].holds("before").await;
+        servers[2].kill().await;
+        let mut path = world.path("data-3").join(part);
+        if path.is_dir() {
+            let wal = entries(&path)
+                .into_iter()
+                .find(|name| name.contains(".wal"));
+            path.push(wal.unwrap());
+        }
+        fs::write(path, "damaged").unwrap();
+        servers[2].restart();
+        assert_eq!(servers[2].ended().await, Some(1));
+        follow_reset(&servers[2].logged("quorate reset").await).await;
+        servers[2].restart();
+        ready(&servers[2]).await;
+    }
+    servers[2].holds("before").await;
+}
+
+#[tokio::test]
+async fn client_of_another_cluster_moves_by_the_printed_command() {
+    let world = World::new();
+    let [old, new] = [1, 2].map(|n| world.agent(n, &["-server", "-bootstrap"]));
+    old.write("of", "old").await;
+    new.write("of", "new").await;
+    let mut client = world.agent(3, &[&world.list([1])[0]]);
+    client.holds("of").await;
+    client.kill().await;
+    drop(old);
+
+    let mut client = world.agent(3, &[&world.list([2])[0]]);
+    let advice = eventually("the client is refused", || async {
+        let why = client.get_json("/v1/agent/why").await;
+        (why["Code"] == "cluster-conflict").then(|| why["Advice"].as_str().unwrap().to_owned())
+    })
+    .await;
+    client.kill().await;
+    follow_reset(&advice).await;
+    client.restart();
+    ready(&client).await;
+    assert_eq!(client.read("of").await.1, "new");
+}
+
+#[tokio::test]
+async fn running_server_is_reset_only_on_request_and_gets_its_data_back() {
+    let world = World::new();
+    let mut server = world.agent(1, &["-server", "-bootstrap"]);
+    server.write("kept", "1").await;
+    let service = r#"{"Name":"web","Check":{"TTL":"1h"}}"#;
+    assert_eq!(
+        server.put("/v1/agent/service/register", service).await.0,
+        200
+    );
+    let dir = world.path("data-1");
+    let flag = format!("-data-dir={}", dir.display());
+    let refused = quorate(&["reset", &flag], None).await;
+    assert_eq!(refused.code, Some(1));
+    assert!(refused.stderr.contains("-at-next-start"), "{refused:?}");
+    assert!(!entries(&dir).iter().any(|name| name.contains("reset")));
+
+    let asked = quorate(&["reset", &flag, "-at-next-start"], None).await;
+    assert_eq!(asked.code, Some(0), "{asked:?}");
+    server.write("later", "1").await;
+    server.kill().await;
+    server.restart();
+    ready(&server).await;
+    assert_eq!(server.read("kept").await.0, 404);
+
+    server.kill().await;
+    let inode = dir.metadata().unwrap().ino();
+    for _repeated in 0..2 {
+        assert_eq!(quorate(&["reset", &flag], None).await.code, Some(0));
+        assert_eq!(entries(&dir), ["admin.sock", "lock", "reset-1", "reset-2"]);
+    }
+    // The directory may be a mount point.
+    assert_eq!(dir.metadata().unwrap().ino(), inode);
+    for name in entries(&dir.join("reset-1")) {
+        fs::rename(dir.join("reset-1").join(&name), dir.join(name)).unwrap();
+    }
+    server.restart();
+    server.holds("later").await;
+}
+
+#[tokio::test]
+async fn folder_of_a_reset_belongs_to_the_agents_user() {
+    let world = World::new();
+    let lock = world.write("lock", "");
+    let dir = lock.parent().unwrap();
+    // Only root can give files away. For other users, both owners are the same anyway.
+    for path in [dir, &lock] {
+        drop(std::os::unix::fs::chown(path, Some(4_242), Some(4_242)));
+    }
+    let flag = format!("-data-dir={}", dir.display());
+    let asked = quorate(&["reset", &flag, "-at-next-start"], None).await;
+    assert_eq!(asked.code, Some(0), "{asked:?}");
+    let [folder, lock] = [dir.join("reset-pending"), lock].map(|path| path.metadata().unwrap());
+    assert_eq!(folder.uid(), lock.uid());
+}
