@@ -14,8 +14,6 @@ use serde::{Deserialize, Serialize};
 use super::issuer::JOINING_MS;
 use super::{Chore, Issuer};
 
-const FOLLOWS: &str = "has not taken the next step yet";
-
 /// The body of `/v1/secure-join/status`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -56,24 +54,27 @@ impl Status {
 
     /// The servers for which one at the stage `own` has to wait, each with the reason.
     pub fn awaited(&self, own: &Stage) -> Vec<String> {
+        let only_follows =
+            |server: &&ServerStatus| server.error.is_none() && own.has_same_file(&server.stage);
+        let (following, stuck): (Vec<_>, Vec<_>) = self
+            .servers
+            .iter()
+            .filter(|server| server.error.is_some() || own.waits_for(&server.stage))
+            .partition(only_follows);
         let reason = |server: &ServerStatus| {
             let why = match &server.error {
-                Some(error) => format!("does not answer ({error})"),
-                None if !own.waits_for(&server.stage) => return None,
-                None if own.has_same_file(&server.stage) => FOLLOWS.to_owned(),
+                Some(error) => &format!("does not answer ({error})"),
+                None if only_follows(&server) => "has not taken the next step yet",
                 None if own.cas.first() == server.stage.cas.first() => {
-                    "has a file with another token or gossip key".to_owned()
+                    "has a file with another token or gossip key"
                 }
-                None => "has another secret file".to_owned(),
+                None => "has another secret file",
             };
-            Some(format!("{} in {} {why}", server.name, self.datacenter))
+            format!("{} in {} {why}", server.name, self.datacenter)
         };
-        let mut all: Vec<_> = self.servers.iter().filter_map(reason).collect();
-        // Those servers wait too, and would hide the one that needs attention.
-        if all.iter().any(|line| !line.ends_with(FOLLOWS)) {
-            all.retain(|line| !line.ends_with(FOLLOWS));
-        }
-        all
+        // Those that follow wait too, and would hide the one that needs attention.
+        let shown = if stuck.is_empty() { following } else { stuck };
+        shown.into_iter().map(reason).collect()
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use rustls::{AlertDescription, CertificateError, Error};
+use rustls::{AlertDescription, CertificateError, Error, OtherError};
 
 /// The error code for TLS failures. When an agent rejects an RPC because of TLS, the error message
 /// starts with this code.
@@ -198,9 +198,12 @@ fn certificate(why: &CertificateError) -> Rejection {
             // The CA may come from a secret file, a join token or a setting, so the advice names it.
             "it is not signed by a CA that this agent trusts".to_owned()
         }
-        // Servers show this chain to those who know only a stolen CA.
-        CertificateError::Other(why) if why.to_string().contains("PathLenConstraint") => {
-            "its CA has replaced the one that this agent trusts, as after `secure-join rotate -stolen`".to_owned()
+        // The server's chain reaches the trusted CA only through one that may sign no other CA.
+        CertificateError::Other(OtherError(why))
+            if why.downcast_ref() == Some(&webpki::Error::PathLenConstraintViolated) =>
+        {
+            "the server shows no valid chain from its CA to the one that this agent trusts"
+                .to_owned()
         }
         CertificateError::NotValidForName => "it is for another name".to_owned(),
         CertificateError::NotValidForNameContext {

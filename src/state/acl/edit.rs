@@ -121,6 +121,7 @@ impl Acls {
             *list = targets.collect::<Result<_, _>>()?;
             list.retain(|link| seen.insert(link.id.clone()));
         }
+        links.templates.iter().try_for_each(check_has_name)?;
         let lists = [
             ("Service identity", &mut links.services),
             ("Node identity", &mut links.nodes),
@@ -129,7 +130,8 @@ impl Acls {
         for (what, list) in lists {
             let mut seen = std::collections::BTreeSet::new();
             list.retain(|identity| seen.insert(identity.clone()));
-            list.iter().try_for_each(|it| check_identity(what, it))?;
+            list.iter()
+                .try_for_each(|identity| check_identity(what, identity))?;
         }
         ensure(
             links.nodes.iter().all(|it| !it.datacenters.is_empty()),
@@ -164,16 +166,22 @@ impl Acls {
     }
 }
 
+/// Names the flag for a template that needs a name and has none.
+fn check_has_name(Identity { template, name, .. }: &Identity) -> Result<(), String> {
+    let needs_name = template::find(template).is_some_and(|found| found.check_name("").is_err());
+    if needs_name && name.is_empty() {
+        return Err(format!(
+            "Templated policy {template:?} is missing the name; add -var=name:NAME"
+        ));
+    }
+    Ok(())
+}
+
 fn check_identity(what: &str, Identity { template, name, .. }: &Identity) -> Result<(), String> {
     let unknown = || format!("no such ACL templated policy with Name {template:?}");
     let checked = template::find(template)
         .ok_or_else(unknown)?
         .check_name(name);
-    if checked.is_err() && name.is_empty() && what == "Templated policy" {
-        return Err(format!(
-            "{what} {template:?} is missing the name; add -var=name:NAME"
-        ));
-    }
     checked.map_err(|why| format!("{what} {name:?} {why}"))
 }
 
