@@ -74,6 +74,8 @@ pub(crate) struct Components {
     pub(crate) tls: Tls,
     /// The machine's wall clock, for timestamps that users see.
     pub(crate) host: Arc<dyn Host>,
+    /// The same machine, whose connections need not leave from `bind_addr`.
+    pub(crate) unbound_host: Arc<dyn Host>,
     /// The time for decisions that last.
     pub(crate) clock: Arc<Clock>,
 }

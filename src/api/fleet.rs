@@ -34,6 +34,20 @@ pub struct NodeReport {
 }
 
 impl NodeReport {
+    /// Whether the agent is not ready for a cause that keeps it out of gossip, but may leave it the
+    /// server port. The servers have warnings of their own about those that they refuse.
+    pub fn is_cut_off(&self) -> bool {
+        const CODES: [&str; 5] = [
+            Reason::PeersUnreachable.code(),
+            Reason::NoServers.code(),
+            WarningCode::NotQuorate.as_str(),
+            WarningCode::AddressGone.as_str(),
+            WarningCode::AddressUnreachable.as_str(),
+        ];
+        let first = self.warnings.first();
+        first.is_some_and(|reason| CODES.contains(&reason.code.as_str()))
+    }
+
     /// Cuts the report down to its limits, and to one warning for each known code.
     pub fn bounded(self) -> Self {
         let mut bytes_left = REPORT_BYTES_MAX;
@@ -132,9 +146,14 @@ impl Fleet {
     pub fn add(&mut self, node: &str, version: &str, warnings: Option<&[ListedWarning]>) {
         self.agents += 1;
         *self.versions.entry(version.to_owned()).or_default() += 1;
-        let Some(warnings) = warnings else {
-            return self.unknown.add(node);
-        };
+        match warnings {
+            Some(warnings) => self.add_warnings(node, warnings),
+            None => self.unknown.add(node),
+        }
+    }
+
+    /// Adds warnings without counting their agent, which is no running member.
+    pub fn add_warnings(&mut self, node: &str, warnings: &[ListedWarning]) {
         for warning in warnings {
             let mut groups = self.warnings.iter_mut();
             if let Some(group) = groups.find(|group| group.code == warning.code) {

@@ -178,7 +178,12 @@ impl Cluster {
             Ok(fleet) => (&fleet.running, &fleet.notes),
             Err(error) => return vec![("Node", format!("unknown: {error}"))],
         };
+        let problems = fleet::problem_rows(fleet, &[]);
         let Some(version) = fleet.versions.keys().next() else {
+            if !problems.is_empty() {
+                let verdict = format!("{node} runs, but gossip does not reach it");
+                return [vec![("Node", verdict)], problems].concat();
+            }
             let hidden = if fleet.filtered {
                 " that this token may read"
             } else {
@@ -189,7 +194,6 @@ impl Cluster {
                 format!("unknown: no running agent{hidden} is named {node}"),
             )];
         };
-        let problems = fleet::problem_rows(fleet, &[]);
         let verdict = if problems.is_empty() {
             ", and reports no warning"
         } else {

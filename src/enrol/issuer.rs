@@ -24,7 +24,6 @@ use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::arrivals::Arrivals;
 use super::decide::Origin;
 use super::duties::Records;
 use super::majority::{Comparison, Digests};
@@ -102,7 +101,6 @@ pub struct Issuer {
     pub(super) group_turn: tokio::sync::Mutex<()>,
     pub(super) refusals: Mutex<LogLimiter<String>>,
     refused_nodes: Mutex<Refusals>,
-    arrivals: Mutex<Arrivals>,
     /// The hosts that have asked to enrol while this server was in no cluster.
     waiting: Mutex<BTreeSet<IpAddr>>,
     /// The last other cluster that a joiner said it belongs to, and when.
@@ -154,7 +152,6 @@ impl Issuer {
             group_turn: tokio::sync::Mutex::default(),
             refusals: Mutex::default(),
             refused_nodes: Mutex::default(),
-            arrivals: Mutex::default(),
             waiting: Mutex::default(),
             stranger: Mutex::default(),
             comparison: Mutex::default(),
@@ -302,7 +299,6 @@ impl Issuer {
         match self.enrol(server, request, challenge, caller).await {
             Ok(reply) => {
                 lock(&self.refused_nodes).forget(request.node_id, caller.advertised());
-                lock(&self.arrivals).note(request.name.clone(), request.node_id);
                 reply
             }
             Err(mut denial) => {
@@ -326,11 +322,6 @@ impl Issuer {
             *refused_nodes = Refusals::default();
         }
         refused_nodes.warning()
-    }
-
-    /// The warning about the nodes that this server has admitted as the leader, and has not seen since.
-    pub fn not_joined_warning(&self) -> Option<Warning> {
-        lock(&self.arrivals).warning(|node| self.gossip.knows(node))
     }
 
     /// Counts, logs and remembers a denial.

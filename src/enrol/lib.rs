@@ -16,7 +16,6 @@
 
 mod admin;
 mod admission;
-mod arrivals;
 mod backoff;
 pub mod decide;
 mod duties;

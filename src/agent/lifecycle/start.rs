@@ -113,6 +113,7 @@ async fn start(
     let dir = open_dir(&*host, &config).await?;
     config.node_name = inherit::name(&config, &dir).await;
     let host_name = std::mem::replace(&mut written.node_name, config.node_name.clone());
+    let unbound_host = Arc::clone(&host);
     let host = leaving_from(host, config.bind_addr);
     let base = open_base(host, directory, dir, &config, tls).await?;
     remember_settings(&config, &base.dir).await?;
@@ -248,6 +249,7 @@ async fn start(
         why,
         peers,
         host: base.host,
+        unbound_host,
         clock: base.clock,
         tls: base.tls,
         config,

@@ -67,7 +67,6 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::ManyEnrolled,        |agent| issuer(agent)?.crowding()),
     (Code::SecureJoinDiffers,   |agent| issuer(agent)?.difference_warning()),
     (Code::EnrolmentRefused,    |agent| issuer(agent)?.refusal_warning()),
-    (Code::EnrolledNotJoined,   |agent| issuer(agent)?.not_joined_warning()),
     (Code::DnsRateLimited,      |agent| agent.denied_lookup.rate_warning()),
     (Code::RequestsRefused,     |agent| agent.router.workers().refusals().warning()),
 ];

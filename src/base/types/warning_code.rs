@@ -146,7 +146,6 @@ codes! {
         NodesLackCa, "nodes-lack-ca", While, "Some enrolled nodes do not trust the new CA yet. Do not use it until they do.";
         ManyEnrolled, "many-enrolled-nodes", While, "At least 40,000 of 50,000 possible nodes are enrolled. Run `quorate secure-join forget -gone`.";
         MachinesCannotJoin, "machines-cannot-join", For(45), "A machine rejects this server's certificate, has another `datacenter`, has no gossip key, or has an address that is not admitted.";
-        EnrolledNotJoined, "enrolled-not-joined", For(600), "Clients have enrolled, but have not joined. Check port 8301 and their `retry_join`.";
         ServerTlsMismatch, "server-tls-mismatch", After(5), "TLS with another server fails. Give all servers the same secret file or CA.";
         NodesWithoutRule, "nodes-without-rule", While, "Running nodes match none of `secure_join.rules`, so they lose their services and DNS. Put the old rule back beside the new one, or revoke them.";
         NodesOutsideRule, "nodes-outside-rule", While, "Running nodes fail a rule's conditions, or show an unknown token. They still serve. Correct the cause, or revoke them.";

@@ -69,6 +69,17 @@ impl Pool {
         self.with_identity(self.shared.identity.clone())
     }
 
+    /// Like [`Self::sibling`], with connections that `host` opens.
+    pub fn through(&self, host: Arc<dyn Host>) -> Self {
+        let shared = &self.shared;
+        Self::new(
+            shared.runtime.clone(),
+            host,
+            shared.identity.clone(),
+            shared.limits,
+        )
+    }
+
     fn with_identity(&self, identity: Identity) -> Self {
         let shared = &self.shared;
         let host = Arc::clone(&shared.host);

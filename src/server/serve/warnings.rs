@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_api::fleet::{Fleet, NodeReport, REPORT_INTERVAL, WarningGroup};
 use quorate_base::acl::{Authorizer, Level, Resource};
 use quorate_base::host::lock;
-use quorate_base::types::{ListedWarning, MemberStatus, NodeId, WarningCode};
+use quorate_base::types::{ListedWarning, MemberStatus, NodeId, NodeName, WarningCode};
 use tokio::time::Instant;
 
 use super::local::Local;
@@ -18,6 +18,9 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the summary for the agent's statistics is reused, because many requests read those.
 const SUMMARY_KEPT: Duration = Duration::from_secs(1);
 
+/// How many clients without gossip are heard. The others are refused, and then report seldom.
+const CUT_OFF_MAX: usize = 100;
+
 /// A report, and when it expires.
 type StoredReport = (NodeReport, Instant);
 /// The summary of all agents, and when it was made.
@@ -27,9 +30,37 @@ type Summary = (Arc<Fleet>, Instant);
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     by_node: Mutex<BTreeMap<NodeId, StoredReport>>,
+    cut_off: Mutex<CutOff>,
     /// When each agent has last reported without saying that it cannot write.
     writable_at: Mutex<BTreeMap<NodeId, Instant>>,
     summary: Mutex<Option<Summary>>,
+}
+
+/// The reports of the clients that gossip does not reach. A certificate proves only their names.
+#[derive(Debug, Default)]
+struct CutOff(BTreeMap<NodeName, StoredReport>);
+
+impl CutOff {
+    /// Replaces the node's earlier report. Returns whether this one is kept.
+    fn store(&mut self, report: &NodeReport, expires: Instant) -> bool {
+        self.0.remove(&report.name);
+        if !report.is_cut_off() {
+            return false;
+        }
+        self.0.retain(|_, (_, expires)| *expires > Instant::now());
+        let has_room = self.0.len() < CUT_OFF_MAX;
+        if has_room {
+            self.0
+                .insert(report.name.clone(), (report.clone(), expires));
+        }
+        has_room
+    }
+
+    fn current(&self) -> impl Iterator<Item = &NodeReport> {
+        let stored = self.0.values();
+        let current = stored.filter(|(_, expires)| *expires > Instant::now());
+        current.map(|(report, _)| report)
+    }
 }
 
 impl Local {
@@ -47,30 +78,30 @@ impl Local {
         call.send(&self.pool, leader, FORWARD_TIMEOUT).await.is_ok()
     }
 
-    /// Keeps the report of a member, if this server leads.
+    /// Keeps the report of a member or of a client that is cut off, if this server leads.
     pub fn store_report(&self, report: NodeReport) -> bool {
-        let roster = self.gossip.roster();
-        let member = roster.get(report.node_id);
-        if !self.is_leader() || member.is_none_or(|member| member.says.name != report.name) {
+        if !self.is_leader() {
             return false;
         }
+        let (roster, report, now) = (self.gossip.roster(), report.bounded(), Instant::now());
+        // This allows for one lost report.
+        let expiry = |fleet| now + REPORT_INTERVAL.at(fleet) * 5 / 2;
+        let is_cut_off = lock(&self.reports.cut_off).store(&report, expiry(roster.len()));
+        let member = roster.get(report.node_id);
+        if member.is_none_or(|member| member.says.name != report.name) {
+            return is_cut_off;
+        }
         let is_own = report.node_id == self.gossip.own().node_id;
-        let now = Instant::now();
         let mut reports = lock(&self.reports.by_node);
         if is_own {
             reports.retain(|_, (_, expires)| *expires > now);
             lock(&self.reports.writable_at).retain(|id, _| roster.get(*id).is_some());
         }
-        if !report
-            .warnings
-            .iter()
-            .any(|it| it.code == WarningCode::CatalogNotWritable.as_str())
-        {
+        let mut codes = report.warnings.iter().map(|warning| &warning.code);
+        if !codes.any(|code| code == WarningCode::CatalogNotWritable.as_str()) {
             lock(&self.reports.writable_at).insert(report.node_id, now);
         }
-        // This allows for one lost report.
-        let expires = now + REPORT_INTERVAL.at(roster.alive()) * 5 / 2;
-        reports.insert(report.node_id, (report.bounded(), expires));
+        reports.insert(report.node_id, (report, expiry(roster.alive())));
         true
     }
 
@@ -137,12 +168,19 @@ impl Local {
         agents.sort_unstable_by_key(|agent| (agent.server().is_none(), agent.name.as_str()));
         let now = Instant::now();
         let reports = lock(&self.reports.by_node);
+        let cut_off = lock(&self.reports.cut_off);
+        let mut outside: BTreeMap<_, _> = cut_off
+            .current()
+            .map(|report| (report.name.as_str(), &report.warnings))
+            .collect();
+        let is_asked_for = |name: &str| only.is_none_or(|only| only.eq_ignore_ascii_case(name));
         let mut fleet = Fleet::default();
         for agent in agents {
             let name = agent.name.as_str();
+            outside.remove(name);
             if !may_read(name) {
                 fleet.filtered = true;
-            } else if only.is_none_or(|only| only.eq_ignore_ascii_case(name)) {
+            } else if is_asked_for(name) {
                 let warnings = reports
                     .get(&agent.node_id)
                     .filter(|(report, expires)| {
@@ -150,6 +188,11 @@ impl Local {
                     })
                     .map(|(report, _)| report.warnings.as_slice());
                 fleet.add(name, &agent.build, warnings);
+            }
+        }
+        for (name, warnings) in outside {
+            if may_read(name) && is_asked_for(name) {
+                fleet.add_warnings(name, warnings);
             }
         }
         fleet
@@ -167,5 +210,35 @@ fn redact(group: &mut WarningGroup, rights: &Authorizer) {
         group.hint.clear();
     } else if group.code == WarningCode::StateFilledBy.as_str() && !reads_callers {
         ListedWarning::CALLERS_HIDDEN.clone_into(&mut group.message);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn few_clients_that_are_cut_off_are_heard_and_only_while_they_report() {
+        let report = |number: usize, code: &str| NodeReport {
+            node_id: NodeId::new(1),
+            name: format!("n{number}").parse().unwrap(),
+            generation: 1,
+            warnings: vec![ListedWarning {
+                code: code.to_owned(),
+                line: String::new(),
+                advice: String::new(),
+            }],
+        };
+        let (mut cut_off, lifetime) = (CutOff::default(), Duration::from_secs(25));
+        let mut store =
+            |number, code| cut_off.store(&report(number, code), Instant::now() + lifetime);
+        let kept = (0..10_000).filter(|number| store(*number, "no-servers"));
+        assert_eq!(kept.count(), CUT_OFF_MAX);
+        assert!(store(0, "address-gone"));
+        assert!(!store(0, "disk-slow"));
+        assert!(store(500, "no-servers") && !store(501, "no-servers"));
+        tokio::time::advance(lifetime).await;
+        assert!(store(501, "no-servers"));
+        assert_eq!(cut_off.current().count(), 1);
     }
 }

@@ -506,16 +506,28 @@ async fn server_warns_of_machines_that_fail_before_they_can_enrol() {
 }
 
 #[tokio::test]
-#[ignore = "waits until the client is overdue"]
-async fn leader_warns_of_a_client_that_enrols_but_does_not_join() {
+#[ignore = "waits until the client has been without gossip for 10 s"]
+async fn client_that_enrols_but_tries_the_wrong_port_tells_the_leader() {
     let mut site = Site::new().await;
     let token = site.group("web", &site.network()).await;
     site.start(&[]).await;
-    let server_port = format!("-retry-join={}:8300", site.world.addr(1));
-    let mut client = site.agent(2, &[&token, &server_port]);
-    site.warning("enrolled-not-joined", "have not joined: n2")
-        .await;
+    let join = format!("-retry-join={}", site.world.addr(1));
+    let mut client = site.agent(2, &[&token, &join, "-serf-lan-port=9301"]);
+    let group = eventually("the leader has the client's reason", || async {
+        let fleet = site.get("operator/fleet").await;
+        let mut groups = fleet["Warnings"].as_array()?.iter();
+        groups.find(|group| group["Nodes"][0] == "n2").cloned()
+    })
+    .await;
+    assert_eq!(group["Code"], "peers-unreachable");
+    assert!(group["Hint"].to_string().contains("add `:8301`"), "{group}");
+    assert_eq!(site.get("operator/fleet").await["Agents"], 1);
+
     client.kill().await;
-    let _repaired = site.client(2, &[&token]);
-    site.warns("enrolled-not-joined", false).await;
+    let _repaired = site.agent(2, &[&token, &format!("{join}:8301"), "-serf-lan-port=9301"]);
+    eventually("the reason ends", || async {
+        let fleet = site.get("operator/fleet").await;
+        (fleet["Agents"] == 2 && !fleet.to_string().contains("peers-unreachable")).then_some(())
+    })
+    .await;
 }

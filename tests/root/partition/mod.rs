@@ -2,6 +2,7 @@
 //!
 //! They are ignored by default, because they need root. `just root` runs them.
 
+mod cut_off;
 mod cuts;
 mod datacenters;
 mod defaults;

@@ -1,5 +1,6 @@
 //! Checks that the entries of `retry_join` lead to other agents.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_base::types::{Reason, WarningCode};
@@ -96,9 +97,33 @@ pub(in crate::why) fn peers(facts: &Facts) -> Outcome {
         Reason::OnlySelf => awaits_start,
         _ => false,
     };
+    let problem = |readiness: Readiness| Problem {
+        remedy: unusual_port(facts).filter(|_| readiness.reason == Reason::PeersUnreachable),
+        ..Problem::new(readiness)
+    };
     said.filter(|said| !has_other_code(said))
-        .map(Problem::new)
+        .map(problem)
         .into()
+}
+
+/// The remedy if all listed addresses have one port, which is not the default.
+fn unusual_port(facts: &Facts) -> Option<String> {
+    let listings = facts
+        .sources
+        .iter()
+        .filter_map(|source| source.listing.as_ref());
+    let addresses = listings.flat_map(|listing| &listing.addresses);
+    let mut ports = addresses.filter_map(|text| Some(text.parse::<SocketAddr>().ok()?.port()));
+    let port = ports.next().filter(|port| *port != 8301)?;
+    let name = &facts.name;
+    ports.all(|other| other == port).then(|| {
+        format!(
+            "{name} tries port {port}. An entry of `retry_join` without a port gets this agent's own \
+             `ports.serf_lan`. If the others gossip on the default port, add `:8301` to each \
+             address or set `ports.serf_lan` to it, and restart {name}. Otherwise check that agents \
+             run there, and that port {port} is open over TCP and UDP."
+        )
+    })
 }
 
 /// Whether the agent is alone, or its bootstrap waits for nothing but entries of `retry_join`.

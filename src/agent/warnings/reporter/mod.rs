@@ -3,6 +3,8 @@
 //! A report bypasses the router. Its retries would add load during an outage, and a failure would make
 //! a client change its server.
 
+mod cut_off;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +29,7 @@ const NOT_READY_FOR: Duration = Duration::from_secs(10);
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(components: Arc<Components>) {
-    let mut delivered = None;
+    let (mut delivered, mut cut_off) = (None, None);
     let (mut ready_at, mut repeat_at) = (Instant::now(), Instant::now());
     loop {
         let fleet = if components.is_server() {
@@ -58,11 +60,17 @@ pub(crate) async fn run(components: Arc<Components>) {
         };
         // Only a server knows the leader. A new one learns a client's report when that is repeated.
         let current = Some((report.clone(), components.raft_view.borrow().leader));
-        if (current != delivered || Instant::now() >= repeat_at)
-            && Box::pin(send(&components, report)).await
-        {
+        let is_cut_off = !components.is_server() && is_stuck && report.is_cut_off();
+        cut_off.take_if(|_| !is_cut_off);
+        if current == delivered && Instant::now() < repeat_at {
+            continue;
+        }
+        if Box::pin(send(&components, report.clone())).await {
             delivered = current;
             repeat_at = Instant::now() + REPORT_INTERVAL.at(fleet);
+        } else if is_cut_off {
+            let attempts = cut_off.get_or_insert_with(|| cut_off::Attempts::new(&components));
+            Box::pin(attempts.send_if_due(&components, report)).await;
         }
     }
 }
