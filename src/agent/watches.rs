@@ -2,6 +2,7 @@
 //! calls its handler when the response changes.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -48,37 +49,42 @@ impl FailedWatches {
     }
 }
 
-/// Runs the watches of the current settings, and restarts them after a reload. Never returns.
+/// Runs the watches of the current settings, and restarts them if a reload changes any. A reload
+/// also restarts those that fail. Never returns.
 pub(crate) async fn run(api: Api, components: Arc<Components>) {
     let (mut settings, warnings) = (components.settings.watch(), &components.why.warnings);
+    let failed = Arc::new(FailedWatches {
+        warnings: warnings.clone(),
+        errors: Mutex::default(),
+    });
     let mut blocks: Vec<Value> = Vec::new();
-    let mut running = JoinSet::new();
+    // A set for each watch, because only a set can wait for the end of an aborted task.
+    let mut running = BTreeMap::<usize, JoinSet<()>>::new();
     loop {
         let wanted = settings.borrow_and_update().definitions.watches.clone();
-        if wanted != blocks {
-            running.shutdown().await;
-            warnings.set(WarningCode::WatchFailed, None);
-            let failed = Arc::new(FailedWatches {
-                warnings: warnings.clone(),
-                errors: Mutex::default(),
-            });
-            for (number, block) in (1..).zip(&wanted) {
-                // Parse errors can be ignored: invalid watches are rejected when the configuration
-                // is loaded.
-                let block = Loose::new(block.clone()).ok();
-                let read = block.map(|block| WatchDefinition::read(block, &shell()));
-                if let Some(Ok(watch)) = read {
-                    running.spawn(follow(
-                        api.clone(),
-                        Arc::clone(&components),
-                        watch,
-                        number,
-                        Arc::clone(&failed),
-                    ));
-                }
-            }
-            blocks = wanted;
+        // The reload may follow the repair of a handler, which changes no setting.
+        let must_end =
+            |number: &usize| wanted != blocks || lock(&failed.errors).contains_key(number);
+        let ending: Vec<_> = running
+            .extract_if(.., |number, _| must_end(number))
+            .collect();
+        for (number, mut task) in ending {
+            task.shutdown().await;
+            failed.set(number, None);
         }
+        for (number, block) in (1..).zip(&wanted) {
+            // Parse errors can be ignored: invalid watches are rejected when the configuration is loaded.
+            let block = Loose::new(block.clone()).ok();
+            let read = block.map(|block| WatchDefinition::read(block, &shell()));
+            if let Some(Ok(watch)) = read
+                && let Entry::Vacant(free) = running.entry(number)
+            {
+                let (components, failed) = (Arc::clone(&components), Arc::clone(&failed));
+                let task = free.insert(JoinSet::new());
+                task.spawn(follow(api.clone(), components, watch, number, failed));
+            }
+        }
+        blocks = wanted;
         if settings.changed().await.is_err() {
             return std::future::pending().await;
         }

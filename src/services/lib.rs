@@ -36,6 +36,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
@@ -211,17 +212,18 @@ impl Services {
         })
     }
 
-    /// The services with a passing check that connects to this machine's loopback.
-    pub fn passing_on_loopback(&self) -> Vec<Arc<Service>> {
+    /// The services with a passing check that names an IP address or `localhost`, each with that address.
+    pub fn passing_by_address(&self) -> Vec<(Arc<Service>, IpAddr)> {
         self.read(|table| {
-            let passing = table.checks.values().filter(|row| {
-                let definition = row.definition.as_ref();
-                row.check.status == Health::Passing
-                    && definition.is_some_and(|it| run::is_on_loopback(&it.probe))
+            let checks = table.checks.values();
+            let passing = checks.filter(|row| row.check.status == Health::Passing);
+            let probed = passing.filter_map(|row| {
+                let ip = run::probed_ip(&row.definition.as_ref()?.probe)?;
+                Some((&row.check.service_id, ip))
             });
-            let ids: BTreeSet<_> = passing.map(|row| &row.check.service_id).collect();
-            let rows = ids.into_iter().filter_map(|id| table.services.get(id));
-            rows.map(|row| Arc::clone(&row.service)).collect()
+            let probed: BTreeSet<_> = probed.collect();
+            let with_service = |(id, ip)| Some((Arc::clone(&table.services.get(id)?.service), ip));
+            probed.into_iter().filter_map(with_service).collect()
         })
     }
 

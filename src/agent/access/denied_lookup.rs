@@ -2,6 +2,8 @@
 
 use std::sync::Mutex;
 
+use std::time::Duration;
+
 use quorate_api::{ErrorKind, NodeError, Outcome, Selection};
 use quorate_base::acl::{ApiCaller, TokenSetting};
 use quorate_base::host::lock;
@@ -62,7 +64,7 @@ impl DeniedLookup {
     }
 
     pub(crate) fn rate_warning(&self) -> Option<Warning> {
-        let counts_for = WarningCode::DnsRateLimited.clear_after();
+        let counts_for = Duration::from_mins(1);
         let last = lock(&self.by_rate).clone();
         let (_, error) = last.filter(|(at, _)| at.elapsed() <= counts_for)?;
         Some(Warning::new(

@@ -227,16 +227,26 @@ pub(crate) fn serve(
             drop(one.socket);
         });
     }
-    let warnings = components.why.warnings.clone();
-    tasks.spawn("http limits", warn_of_refusals(api.refusals(), warnings));
+    for (code, events) in [
+        (WarningCode::ConnectionLimit, api.refusals()),
+        (WarningCode::RequestsFailing, api.failures()),
+    ] {
+        let warnings = components.why.warnings.clone();
+        tasks.spawn("http warnings", warn_of(code, events, warnings));
+    }
     tasks.spawn("watches", watches::run(api.clone(), Arc::clone(components)));
     (api, first)
 }
 
-async fn warn_of_refusals(mut refusals: watch::Receiver<Option<Warning>>, warnings: Warnings) {
-    while refusals.changed().await.is_ok() {
-        if let Some(latest) = refusals.borrow().clone() {
-            warnings.note(WarningCode::ConnectionLimit, latest);
+async fn warn_of(
+    code: WarningCode,
+    mut events: watch::Receiver<Option<Warning>>,
+    warnings: Warnings,
+) {
+    while events.changed().await.is_ok() {
+        let latest = events.borrow().clone();
+        if let Some(latest) = latest {
+            warnings.note(code, latest);
         }
     }
 }

@@ -23,6 +23,7 @@ use crate::join::lookup::Lookup;
 use crate::lifecycle::start::check_addresses;
 use crate::listeners::dns;
 use crate::settings::changed_files;
+use crate::warnings::mistakes::risks::volatile_data;
 
 /// Picks the address if no setting names it, and returns the reason for the choice.
 pub(super) async fn pick_address(
@@ -149,7 +150,11 @@ fn data_dir(subject: &Subject) -> CheckResult {
     let uid = nix::unistd::geteuid();
     let user = nix::unistd::User::from_uid(uid).ok().flatten();
     let user = user.map_or_else(|| format!("the user {uid}"), |user| user.name);
+    let volatile = volatile_data(dir).filter(|_| subject.is_server());
     match tried {
+        Ok(()) if let Some(risk) = volatile => {
+            Check::DataDir.warning(risk.line).advising(&*risk.advice)
+        }
         Ok(()) => Check::DataDir.passed(format!("{user} can write to {}", dir.display())),
         Err(error) => Check::DataDir.failed(chain(&error)),
     }

@@ -10,22 +10,24 @@ mod disk;
 mod inbound;
 mod joining;
 mod members;
-mod mistakes;
+pub(crate) mod mistakes;
 pub(crate) mod reporter;
 mod servers;
 mod services;
 mod voters;
 
+use std::path::Path;
 use std::sync::Arc;
 
 use quorate_api::Reader;
 use quorate_api::warnings::TICK;
 use quorate_base::host::every;
+use quorate_base::host::run_blocking;
 use quorate_base::types::Warning;
 use quorate_base::types::WarningCode as Code;
 use quorate_enrol::Issuer;
 
-use self::mistakes::versions;
+use self::mistakes::{risks, versions};
 use crate::components::Components;
 
 /// Judges the agent's present state, without input, output or a memory of its own.
@@ -46,16 +48,12 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::OtherSecretFile,     mistakes::other_secret_file),
     (Code::NodesLackCa,         mistakes::lacking_ca),
     (Code::ServerTlsMismatch,   mistakes::server_tls_mismatch),
-    (Code::ServiceOnLoopback,   services::on_loopback),
-    (Code::ServiceNotInDns,     services::with_dots),
-    (Code::ServiceRemoved,      services::removed),
     (Code::RaftIdConflict,      voters::conflict),
     (Code::DeadVoters,          voters::dead),
     (Code::FewVoters,           voters::few),
     (Code::VotersInOneZone,     voters::in_one_zone),
     (Code::ServerWithoutZone,   voters::without_zone),
-    (Code::MachinesCannotJoin,  joining::strangers),
-    (Code::DuplicateAgents,     joining::duplicates),
+    (Code::MachinesCannotJoin,  |agent| Warning::joined([joining::strangers(agent), joining::duplicates(agent)])),
     (Code::NodeNameHeld,        acl::name_held),
     (Code::SyncRefused,         acl::sync_refused),
     (Code::CatalogNotWritable,  acl::not_writable),
@@ -67,8 +65,7 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::ManyEnrolled,        |agent| issuer(agent)?.crowding()),
     (Code::SecureJoinDiffers,   |agent| issuer(agent)?.difference_warning()),
     (Code::EnrolmentRefused,    |agent| issuer(agent)?.refusal_warning()),
-    (Code::DnsRateLimited,      |agent| agent.denied_lookup.rate_warning()),
-    (Code::RequestsRefused,     |agent| agent.router.workers().refusals().warning()),
+    (Code::RequestsRefused,     refused_requests),
 ];
 
 /// Runs until the agent stops.
@@ -79,7 +76,7 @@ pub(crate) async fn run(components: Arc<Components>, reader: Reader) {
         members::run(&components),
         servers::ask_reasons(&components),
         servers::send_large(&components),
-        services::watch_ports(&components),
+        services::watch(&components),
     );
 }
 
@@ -87,6 +84,13 @@ async fn evaluate(components: &Components, reader: &Reader) {
     let warnings = &components.why.warnings;
     let mut lookups = components.why.source_statuses.clone();
     let mut inbound = inbound::Inbound::new(components);
+    let dir = components.dir.path().filter(|_| components.is_server());
+    let volatile = match dir.map(Path::to_owned) {
+        Some(dir) => run_blocking(move || risks::volatile_data(&dir))
+            .await
+            .flatten(),
+        None => None,
+    };
     let mut syncs = disk::SlowSyncs::default();
     let mut tick = every(TICK);
     loop {
@@ -103,6 +107,7 @@ async fn evaluate(components: &Components, reader: &Reader) {
         if !joining::is_busy(components) {
             warnings.set(Code::ServerNotListed, joining::not_listed(components));
         }
+        warnings.set(Code::RiskySetup, risks::note(components, volatile.as_ref()));
         warnings.set(Code::CacheStale, reader.cache_warning());
         if let Some(local) = components.router.local() {
             for (code, warning) in local.replica().warnings() {
@@ -111,6 +116,11 @@ async fn evaluate(components: &Components, reader: &Reader) {
         }
         warnings.expire();
     }
+}
+
+fn refused_requests(components: &Components) -> Option<Warning> {
+    let of_api = components.router.workers().refusals().warning();
+    Warning::joined([of_api, components.denied_lookup.rate_warning()])
 }
 
 /// `None` on a client.

@@ -8,7 +8,22 @@ use quorate_base::types::{Service, Warning, WarningCode, short_list};
 
 use crate::components::Components;
 
-pub(super) fn on_loopback(components: &Components) -> Option<Warning> {
+#[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
+pub(super) async fn watch(components: &Components) {
+    let mut tick = every(PROBE_INTERVAL);
+    loop {
+        tick.tick().await;
+        let findings = [
+            on_loopback(components),
+            with_dots(components),
+            removed(components),
+            not_listening(components).await,
+        ];
+        components.warn(WarningCode::ServiceUnreachable, Warning::joined(findings));
+    }
+}
+
+fn on_loopback(components: &Components) -> Option<Warning> {
     let gossip = &components.gossip;
     if gossip.own().gossip_addr.ip().is_loopback() || gossip.roster().alive() < 2 {
         return None;
@@ -26,7 +41,7 @@ pub(super) fn on_loopback(components: &Components) -> Option<Warning> {
     ))
 }
 
-pub(super) fn with_dots(components: &Components) -> Option<Warning> {
+fn with_dots(components: &Components) -> Option<Warning> {
     components.config.dns.port?;
     let ids = services_with(components, |service| service.name.contains('.'))?;
     Some(Warning::new(
@@ -42,7 +57,7 @@ fn services_with(components: &Components, mistake: fn(&Service) -> bool) -> Opti
     (!services.is_empty()).then(|| short_list(services.keys()))
 }
 
-pub(super) fn removed(components: &Components) -> Option<Warning> {
+fn removed(components: &Components) -> Option<Warning> {
     let ids = short_list(components.services.removed_since_loaded());
     (!ids.is_empty()).then(|| {
         Warning::new(
@@ -53,41 +68,45 @@ pub(super) fn removed(components: &Components) -> Option<Warning> {
     })
 }
 
-/// Compares the services that are checked on loopback with the machine's sockets. It does not
+/// Compares the services whose checks probe another address with the machine's sockets. It does not
 /// connect, because some programs lock a host out after connections that send nothing.
-#[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
-pub(super) async fn watch_ports(components: &Components) {
-    let mut tick = every(PROBE_INTERVAL);
-    loop {
-        tick.tick().await;
-        let mut services = components.services.passing_on_loopback();
-        if services.is_empty() {
-            components.warn(WarningCode::ServiceNotListening, None);
-        } else if let Some(Ok(sockets)) = run_blocking(listening_sockets).await {
-            let (node, own) = (
-                components.config.advertise_addr,
-                components.host.addresses(),
-            );
-            services.retain(|service| !is_served(service, node, &own, &sockets));
-            let ids = short_list(
-                services
-                    .iter()
-                    .map(|it| format!("{} (port {})", it.id, it.port)),
-            );
-            let warning = Warning::new(
-                format!(
-                    "these services pass a check on loopback, but nothing on this machine listens \
-                     at their address and port: {ids}"
-                ),
-                "Unless NAT leads there, correct their `address` or `port`, or let them listen on \
-                 more than loopback.",
-            );
-            components.warn(
-                WarningCode::ServiceNotListening,
-                (!ids.is_empty()).then_some(warning),
-            );
-        }
-    }
+async fn not_listening(components: &Components) -> Option<Warning> {
+    let probed = components.services.passing_by_address();
+    probed.first()?;
+    let (node, own) = (
+        components.config.advertise_addr,
+        components.host.addresses(),
+    );
+    let mut suspects: Vec<_> = probed
+        .iter()
+        .filter(|(service, checked)| checks_elsewhere(service, *checked, node, &own))
+        .collect();
+    suspects.first()?;
+    let sockets = run_blocking(listening_sockets).await?.ok()?;
+    suspects.retain(|(service, _)| !is_served(service, node, &own, &sockets));
+    let ids = short_list(suspects.iter().map(|(service, checked)| {
+        format!(
+            "{} (port {}, checked at {checked})",
+            service.id, service.port
+        )
+    }));
+    (!ids.is_empty()).then(|| {
+        Warning::new(
+            format!(
+                "these services pass a check, but nothing on this machine listens at their address \
+                 and port: {ids}"
+            ),
+            "Unless NAT leads there, correct their `address`, `port` or check, or let them listen \
+             on more than loopback.",
+        )
+    })
+}
+
+/// Whether a check probes loopback, or another machine although its service is on this one.
+fn checks_elsewhere(service: &Service, checked: IpAddr, node: IpAddr, own: &[IpAddr]) -> bool {
+    let is_here = |ip: IpAddr| ip == node || own.contains(&ip);
+    let runs_here = service.address.is_empty() || service.address.parse().is_ok_and(is_here);
+    checked.is_loopback() || (runs_here && !is_here(checked))
 }
 
 /// Whether one of `sockets` takes what is sent to a service. `own` are the machine's addresses.
@@ -107,6 +126,26 @@ fn is_served(service: &Service, node: IpAddr, own: &[IpAddr], sockets: &[SocketA
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn check_is_suspect_if_it_probes_loopback_or_another_machine_than_its_services() {
+        let [node, second] = ["10.0.0.1", "10.1.0.1"].map(|ip| ip.parse().unwrap());
+        for (address, checked, expected) in [
+            ("", "127.0.0.1", true),
+            ("", "10.0.0.7", true),
+            ("10.1.0.1", "10.0.0.7", true),
+            ("", "10.1.0.1", false),
+            ("10.0.0.7", "10.0.0.7", false),
+            ("db.example", "10.0.0.7", false),
+        ] {
+            let service = Service {
+                address: address.to_owned(),
+                ..Service::default()
+            };
+            let found = checks_elsewhere(&service, checked.parse().unwrap(), node, &[second]);
+            assert_eq!(found, expected, "{address:?} checked at {checked}");
+        }
+    }
 
     #[test]
     fn service_is_served_only_by_a_socket_at_its_address_and_port() {

@@ -17,6 +17,16 @@ impl Warning {
         let (line, advice) = (line.into(), advice.into());
         Self { line, advice }
     }
+
+    /// One warning for all findings that share a code.
+    pub fn joined(findings: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
+        findings.into_iter().flatten().reduce(|all, next| {
+            Self::new(
+                format!("{}; {}", all.line, next.line),
+                format!("{} {}", all.advice, next.advice),
+            )
+        })
+    }
 }
 
 /// A warning as the API and other agents receive it. The code is text, because the receiver may be

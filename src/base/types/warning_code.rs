@@ -90,6 +90,7 @@ codes! {
         UdpBlocked, "udp-blocked", After(6), "No UDP packets arrive. Open port 8301 for UDP.";
         JoinLookupFailed, "join-lookup-failed", While, "The last lookup of a `retry_join` entry failed. Repair it, and reload.";
         ServerNotListed, "server-not-listed", After(15), "The provider in `retry_join` does not list this server, so new machines cannot find it. A server looks about once a minute. Tag its machine again.";
+        RestartLoop, "restart-loop", While, "The named agents have restarted five times in two minutes. Read their logs.";
         WrongClock, "wrong-clock", While, "A clock is off by more than a minute. Run NTP.";
         DiskSlow, "disk-slow", For(20), "An fsync took 1 s, or several took 0.3 s. Repair the [disk](storage.md), or take load off it.";
         DiskNearlyFull, "disk-nearly-full", While, "The data directory lacks space or inodes. Free some, because a full disk stops a server.";
@@ -118,11 +119,11 @@ codes! {
         StateFilledBy, "state-filled-by", While, "The named callers or keys fill the state. Stop that program, or limit its rate.";
         QuotaAboveMemory, "quota-above-memory", While, "The quota is too large for a server. Add memory, or lower the quota.";
         QuotaLowered, "quota-lowered", While, "A server with little memory has lowered the default [quota](quota.md). Enlarge or remove it.";
-        RequestsRefused, "requests-refused", While, "A limit refused requests in the last minutes. See `quorate operator limits show`.";
+        RequestsRefused, "requests-refused", While, "A limit refused requests or DNS lookups in the last minutes. See `quorate operator limits show`.";
+        RequestsFailing, "requests-failing", For(30), "Requests to the HTTP API have failed with the quoted kind of error for 20 s or more.";
         NodeNameHeld, "node-name-held", While, "The catalog still lists an earlier node under this agent's name. The leader removes that node once its sessions have ended, or its machine is gone.";
         SyncRefused, "sync-refused", While, "The servers refuse a service or check of this agent. Remove the named cause.";
         RecursorsSilent, "recursors-silent", While, "No recursor has answered the last three queries. Correct `recursors`, or the firewall.";
-        DnsRateLimited, "dns-rate-limited", For(60), "A DNS lookup exceeded a rate. Raise the named limit.";
         ConnectionLimit, "connection-limit", For(60), "An HTTP connection exceeded a limit. Find the program with `ss -tnp`, or raise the limit.";
         CacheStale, "cache-stale", After(10), "A cached result cannot be refreshed. Remove the named cause.";
         AuditLinesLost, "audit-lines-lost", For(60), "A server has dropped audit lines, or keeps no audit log. Check its disk and its `audit` block.";
@@ -145,12 +146,11 @@ codes! {
         OtherSecretFile, "other-secret-file", While, "The cluster's data was used with an unrelated secret file, whose management token still works. Put that file back on all servers, or else delete the named token.";
         NodesLackCa, "nodes-lack-ca", While, "Some enrolled nodes do not trust the new CA yet. Do not use it until they do.";
         ManyEnrolled, "many-enrolled-nodes", While, "At least 40,000 of 50,000 possible nodes are enrolled. Run `quorate secure-join forget -gone`.";
-        MachinesCannotJoin, "machines-cannot-join", For(45), "A machine rejects this server's certificate, has another `datacenter`, has no gossip key, or has an address that is not admitted.";
+        MachinesCannotJoin, "machines-cannot-join", For(45), "A machine rejects this server's certificate, has another `datacenter`, has no gossip key, has an address that is not admitted, or has the name or node id of a running member.";
         ServerTlsMismatch, "server-tls-mismatch", After(5), "TLS with another server fails. Give all servers the same secret file or CA.";
         NodesWithoutRule, "nodes-without-rule", While, "Running nodes match none of `secure_join.rules`, so they lose their services and DNS. Put the old rule back beside the new one, or revoke them.";
         NodesOutsideRule, "nodes-outside-rule", While, "Running nodes fail a rule's conditions, or show an unknown token. They still serve. Correct the cause, or revoke them.";
         MachineListFailed, "machine-list-failed", While, "A server cannot read a rule's `machines`, so that group's new machines cannot enrol.";
-        DuplicateAgents, "duplicate-agents", While, "The named agents cannot join, because a running member has their name or node id.";
         SecureJoinDiffers, "secure-join-differs", While, "Servers differ in `secure_join.rules` or the secret file. If all belong to one cluster, give them the same. If not, correct `retry_join`, or the clusters may merge.";
     }
     "Backups" {
@@ -184,9 +184,7 @@ codes! {
         CatalogNotWritable, "catalog-not-writable", While, "The servers refuse this agent's tokens, so its services leave DNS after a minute. Give it valid tokens.";
     }
     "Notes" {
-        ServiceOnLoopback, "service-on-loopback", Note, "Other machines get a loopback address for a service.";
-        ServiceNotInDns, "service-not-in-dns", Note, "A service's name has a dot, so DNS cannot find it.";
-        ServiceNotListening, "service-not-listening", Note, "A service passes its check on loopback, but does not listen at its address and port. Only on Linux.";
-        ServiceRemoved, "service-removed", Note, "A service of the configuration files was deregistered.";
+        ServiceUnreachable, "service-unreachable", Note, "Others may not reach a service: it has a loopback address or a dot in its name, was deregistered, or passes its check without listening at its address and port.";
+        RiskySetup, "risky-setup", Note, "The anonymous token may write, a server's data is on tmpfs, or more servers vote than `bootstrap_expect`.";
     }
 }

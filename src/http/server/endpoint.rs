@@ -28,6 +28,7 @@ use crate::server::administrator::Administrator;
 use crate::server::compression;
 use crate::server::csrf::{reject_cross_origin, reject_rebound};
 use crate::server::endpoints::Endpoint;
+use crate::server::failures::Failures;
 use crate::server::listener::Origin;
 use crate::server::path::{clean, route};
 use crate::server::reply::{Refusal, Reply};
@@ -81,6 +82,7 @@ pub(crate) struct Shared {
     pub(crate) rules: Rules,
     /// Which user events this agent lists.
     pub(crate) events: EventHorizon,
+    pub(super) failures: Failures,
     page: Page,
     reporter: Arc<Reporter>,
     /// Cancelled when the agent is about to stop.
@@ -97,6 +99,7 @@ impl Context {
             events: EventHorizon::new(node.now_ms()),
             own,
             restoring: Arc::default(),
+            failures: Failures::default(),
             reporter: Reporter::new(),
             stopping,
         });
@@ -271,7 +274,9 @@ fn serve(
         }
         Err(refusal) => ready(Err(refusal)).boxed(),
     };
+    let shared = Arc::clone(&context.shared);
     let refuse = move |refusal: Refusal| {
+        shared.failures.count(&refusal, endpoint.path, origin);
         // Log only the path, because the query string may contain a secret `?token`.
         debug!(%method, path, error = %refusal, "http request refused");
         refusal.into_response()

@@ -29,8 +29,8 @@ pub(super) fn server_name(host: &str) -> &str {
     if is_wildcard(host) { "localhost" } else { host }
 }
 
-/// Whether a check connects to a port of this machine's loopback.
-pub(crate) fn is_on_loopback(probe: &Probe) -> bool {
+/// The address to which a check connects, if that is known without a lookup.
+pub(crate) fn probed_ip(probe: &Probe) -> Option<IpAddr> {
     let target = match probe {
         Probe::Http(http) => http
             .url
@@ -38,10 +38,13 @@ pub(crate) fn is_on_loopback(probe: &Probe) -> bool {
             .map_or("", |(_scheme, rest)| rest),
         Probe::Tcp { address, .. } | Probe::H2Ping { address, .. } => address,
         Probe::Grpc { target, .. } => target,
-        _ => return false,
+        _ => return None,
     };
     let (host, _port) = split(target.split('/').next().unwrap_or_default());
-    server_name(host) == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    match server_name(host) {
+        "localhost" => Some(Ipv4Addr::LOCALHOST.into()),
+        name => name.parse().ok(),
+    }
 }
 
 /// [`server_name`] as it is written in a URL.

@@ -28,7 +28,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{CatalogFor, Services};
-pub(crate) use address::is_on_loopback;
+pub(crate) use address::probed_ip;
 pub use handler::{HandlerError, run_handler, shell};
 use quorate_base::definition::{CheckDefinition, Probe};
 use quorate_base::host::propagate_panic;

@@ -579,7 +579,7 @@ async fn rate_of_another_datacenter_limits_each_enrolled_node_and_denies_no_name
         ResponseCode::ServFail
     );
     assert_eq!(code(&modest).await, Some(ResponseCode::NoError));
-    eventually("a warning", || warning(&greedy, root, "dns-rate-limited")).await;
+    eventually("a warning", || warning(&greedy, root, "requests-refused")).await;
     let report = get(&far, root, "operator/limits").await.text;
     assert!(
         report.contains(r#""AccessorID":"enrolled","Node":"n3.dc1""#),

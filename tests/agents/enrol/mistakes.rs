@@ -132,7 +132,7 @@ async fn client_names_the_rate_that_fails_its_dns() {
         let name = format!("s{}.service.consul", rand::random::<u32>());
         crate::agents::serving::dns::ask(deployment.world.addr(4), &name).await;
         let log = deployment.clients[0].log_text();
-        let mut warnings = log.lines().filter(|line| line.contains("dns-rate-limited"));
+        let mut warnings = log.lines().filter(|line| line.contains("requests-refused"));
         warnings
             .any(|line| line.contains("n4 may send 1"))
             .then_some(())

@@ -313,7 +313,7 @@ async fn name_with_a_dot_and_watch_without_a_token_are_reported() {
                    { type = "service" service = "db" args = ["/bin/true"] token = "root" }]"#;
     let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl, mistakes]);
     let parts = [
-        "Note     service-not-in-dns on n1",
+        "Note     service-unreachable on n1",
         "have a dot: shop.api",
         "watch 1 fails: it has no token",
     ];
@@ -328,7 +328,7 @@ async fn name_with_a_dot_and_watch_without_a_token_are_reported() {
             .then_some(metrics)
     })
     .await;
-    assert!(!metrics.contains("service-not-in-dns"), "{metrics}");
+    assert!(!metrics.contains("service-unreachable"), "{metrics}");
 }
 
 #[tokio::test]
@@ -381,7 +381,7 @@ async fn healthy_service_that_others_cannot_use_is_noted() {
         watches = [{{ type = "nodes" args = ["/no/handler"] }}]"#
     );
     let server = world.agent(1, &["-server", "-bootstrap-expect=1", &settings]);
-    let only_local = format!("address and port: local (port {local_port})\n");
+    let only_local = format!("address and port: local (port {local_port}, checked at 127.0.0.1)\n");
     shows(
         &server,
         &[],
@@ -389,5 +389,105 @@ async fn healthy_service_that_others_cannot_use_is_noted() {
     )
     .await;
     server.put("/v1/agent/service/deregister/open", "").await;
-    shows(&server, &[], &["were deregistered: open\n"]).await;
+    shows(&server, &[], &["were deregistered: open; "]).await;
+}
+
+#[tokio::test]
+async fn reload_runs_a_watch_again_whose_handler_was_repaired() {
+    let world = World::new();
+    let (script, runs) = (world.write("handler", "exit 1"), world.path("runs"));
+    let watches = format!(
+        r#"-hcl=watches = [{{ type = "key" key = "unset" args = ["/bin/sh", "{}"] }},
+            {{ type = "key" key = "unset" args = ["/bin/sh", "-c", "echo >>{}"] }}]"#,
+        script.display(),
+        runs.display()
+    );
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", &watches]);
+    shows(&server, &["-node=n1"], &["watch 1 fails: its handler"]).await;
+    let repaired = world.path("repaired");
+    world.write("handler", &format!("echo >{}", repaired.display()));
+    server.put("/v1/agent/reload", "").await;
+    eventually("the handler runs", || async {
+        repaired.exists().then_some(())
+    })
+    .await;
+    shows(&server, &["-node=n1"], &["reports no warning"]).await;
+    assert_eq!(std::fs::read_to_string(runs).unwrap(), "\n");
+}
+
+#[tokio::test]
+#[ignore = "the failures have to last for 20 s"]
+async fn program_with_an_unknown_token_is_quoted() {
+    let world = World::new();
+    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl]);
+    let client = world.agent(
+        2,
+        &[&world.list([1]).concat(), "-hcl=acl { enabled = true }"],
+    );
+    let shown = eventually("status quotes the error", || async {
+        client.try_get("/v1/kv/a?token=deleted").await;
+        let shown = quorate(&["status", "-token=root"], Some(server.url("")))
+            .await
+            .stdout;
+        shown.contains("requests-failing on n2").then_some(shown)
+    })
+    .await;
+    assert!(
+        shown.contains("ACL not found") && !shown.contains("deleted"),
+        "{shown}"
+    );
+}
+
+#[tokio::test]
+#[ignore = "restarts a client five times"]
+async fn client_in_a_restart_loop_is_named() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
+    let mut client = world.agent(2, &[&world.list([1]).concat()]);
+    let restarting = async {
+        loop {
+            ready(&client).await;
+            client.kill().await;
+            client.restart();
+        }
+    };
+    tokio::select! {
+        _ = shows(&server, &[], &["restart-loop on n1", "have restarted: n2"]) => {}
+        () = restarting => {}
+    }
+}
+
+#[tokio::test]
+async fn dangerous_settings_are_noted() {
+    let world = World::new();
+    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
+    let in_memory = tempfile::tempdir_in("/dev/shm").unwrap();
+    let data_dir = format!("-data-dir={}", in_memory.path().display());
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", acl, SOON, &data_dir]);
+    let shown = shows(
+        &server,
+        &["-token=root"],
+        &["risky-setup on n1", "is on tmpfs"],
+    )
+    .await;
+    assert!(
+        !shown.contains("anonymous") && !shown.contains("servers vote"),
+        "{shown}"
+    );
+
+    let policy = r#"{"Policies": [{"Name": "global-management"}]}"#;
+    let anonymous = "/v1/acl/token/00000000-0000-0000-0000-000000000002?token=root";
+    assert_eq!(server.put(anonymous, policy).await.0, 200);
+    let second = world.agent(2, &["-server", acl, SOON]);
+    let join = format!("/v1/agent/join/{}?token=root", second.addr());
+    eventually("the second server is admitted", || async {
+        (server.try_put(&join, "").await == Some(200)).then_some(())
+    })
+    .await;
+    let risks = [
+        "the anonymous token may write",
+        "2 servers vote, but bootstrap_expect is 1",
+    ];
+    shows(&server, &["-token=root"], &risks).await;
 }

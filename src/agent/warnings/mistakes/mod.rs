@@ -1,6 +1,7 @@
 //! Warns of mistakes in the settings that show in the member list, in refused joins or in
 //! certificates.
 
+pub(crate) mod risks;
 pub(super) mod versions;
 
 use std::net::SocketAddr;

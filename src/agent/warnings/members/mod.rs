@@ -3,6 +3,8 @@
 //!
 //! Gossip does not find these members: one that can connect to others refutes every suspicion.
 
+mod restarts;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,6 +16,7 @@ use quorate_base::types::{Member, MemberStatus, NodeId, Warning, WarningCode, sh
 use quorate_gossip::Roster;
 use tokio::time::{Instant, timeout};
 
+use self::restarts::Restarts;
 use crate::components::Components;
 
 /// Allows for one lost SYN.
@@ -45,10 +48,24 @@ pub(super) async fn run(components: &Components) {
     let warnings = &components.why.warnings;
     let own = components.gossip.own().node_id;
     let (mut members, mut open) = (Roster::default(), BTreeMap::new());
+    let mut restarts = Restarts::default();
     while components.is_server() {
         tick.tick().await;
         let before = std::mem::replace(&mut members, components.gossip.roster());
         add_new(&mut open, &before, &members);
+        for (old, new) in members.changes_since(&before) {
+            if let Some((old, new)) = old.zip(new)
+                && old.says.generation != new.says.generation
+            {
+                restarts.count(&new.says.name);
+            }
+        }
+        // Every server counts, so that a new leader knows the loop too.
+        let leads = components.raft_view.borrow().is_leader;
+        warnings.set(
+            WarningCode::RestartLoop,
+            restarts.warning().filter(|_| leads),
+        );
         let alive = |id: &NodeId| members.get(*id).filter(|it| is_alive(it));
         open.retain(|id, it| *id != own && (alive(id).is_some() || it.is_recent()));
         let due: Vec<(NodeId, SocketAddr)> = open

@@ -1,0 +1,82 @@
+//! One note about what works today, but is dangerous.
+
+use std::path::Path;
+
+use quorate_base::acl::{ApiCaller, DefaultPolicy, Level, Resource};
+use quorate_base::types::Warning;
+
+use crate::components::Components;
+
+/// `volatile` is the result of [`volatile_data`], which does not change while the agent runs.
+pub(crate) fn note(components: &Components, volatile: Option<&Warning>) -> Option<Warning> {
+    Warning::joined([
+        anonymous_writes(components),
+        volatile.cloned(),
+        surplus_voters(components),
+    ])
+}
+
+/// Whether a server's data directory, or the folder in which it will be, is in memory. Blocks.
+pub(crate) fn volatile_data(dir: &Path) -> Option<Warning> {
+    is_in_memory(dir).then(|| {
+        Warning::new(
+            format!(
+                "the data directory {} is on tmpfs, so a reboot loses it",
+                dir.display()
+            ),
+            "Set `data_dir` to a folder on a disk, on one server at a time.",
+        )
+    })
+}
+
+#[cfg(target_os = "linux")]
+fn is_in_memory(dir: &Path) -> bool {
+    /// From `linux/magic.h`.
+    const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
+    let nearest = dir
+        .ancestors()
+        .find_map(|path| rustix::fs::statfs(path).ok());
+    nearest.is_some_and(|found| found.f_type == TMPFS_MAGIC)
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn is_in_memory(_dir: &Path) -> bool {
+    false
+}
+
+fn anonymous_writes(components: &Components) -> Option<Warning> {
+    let denies = components.config.acl.default_policy() == Some(DefaultPolicy::Deny);
+    let local = components
+        .router
+        .local()
+        .filter(|local| denies && local.is_leader())?;
+    let rights = local.guard().stored_rights(&ApiCaller::default()).ok()?;
+    let resources = [
+        Resource::Acl,
+        Resource::Operator,
+        Resource::Key,
+        Resource::Node,
+        Resource::Service,
+    ];
+    let may_write = |resource| rights.allows(resource, Level::Write, "");
+    (rights.is_enforced() && resources.into_iter().any(may_write)).then(|| {
+        Warning::new(
+            "the anonymous token may write, so anybody who reaches an agent's API may",
+            "Take that policy off the token; `quorate acl token read -accessor-id=anonymous` shows \
+             its policies. DNS needs only `acl.tokens.dns`.",
+        )
+    })
+}
+
+fn surplus_voters(components: &Components) -> Option<Warning> {
+    let status = components.raft()?.status();
+    let expected = usize::try_from(components.config.bootstrap_expect?).ok()?;
+    let voters = status.voters().count();
+    (status.is_leader() && voters > expected).then(|| {
+        Warning::new(
+            format!("{voters} servers vote, but bootstrap_expect is {expected}"),
+            "If one of `quorate operator raft list-peers` should be a client, run `quorate leave` \
+             there. Otherwise raise `bootstrap_expect` on all servers.",
+        )
+    })
+}
