@@ -48,6 +48,8 @@ pub struct GossipConfig {
     pub keyring: Keyring,
     /// The clusters that this agent's cluster replaces.
     pub predecessors: quorate_autojoin::bootstrap::Predecessors,
+    /// The clusters whose clients this agent ignores until it has a cluster.
+    pub strays: std::collections::BTreeSet<quorate_base::types::ClusterId>,
     pub spread: Spread,
     /// `serf_lan_allowed_cidrs`; see [`Trust`](super::Trust).
     pub allowed: Vec<ipnet::IpNet>,

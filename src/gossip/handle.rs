@@ -112,6 +112,7 @@ impl Gossip {
         machine.with_table(Instant::now(), |it| {
             it.claims.remember_old_addresses(&config.homes);
             it.list.predecessors = config.predecessors;
+            it.list.strays = config.strays;
         });
         if config.is_reserved {
             machine.admission.start_deferring();

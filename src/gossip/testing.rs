@@ -31,6 +31,7 @@ pub fn config(bind: SocketAddr, announcement: Announcement) -> GossipConfig {
         awaits_keys: false,
         keyring: Keyring::default(),
         predecessors: Predecessors::default(),
+        strays: [].into(),
         spread: Spread::default(),
         allowed: Vec::new(),
     }

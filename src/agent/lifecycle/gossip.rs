@@ -70,6 +70,7 @@ pub(crate) async fn start(
         awaits_keys: credentials.is_some_and(StoredCredentials::awaits_keys),
         keyring,
         predecessors: base.membership.predecessors(),
+        strays: base.membership.strays.clone(),
         spread: spread(config),
         allowed: config.gossip_lan.allowed.clone(),
     };

@@ -274,8 +274,8 @@ async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
         }
         (None, None) => {}
     }
-    let lost = base.membership.predecessors();
-    if let Some(next) = ledger_store.ledger().without(&lost) {
+    let is_dropped = |cluster| base.membership.disregards(cluster);
+    if let Some(next) = ledger_store.ledger().without(is_dropped) {
         ledger_store.write(next).await?;
     }
     Ok(ledger_store)

@@ -432,7 +432,9 @@ async fn open_base(
     // Only a client uses the stored cluster id here. A server gets its cluster id later, when it
     // opens its on-disk bootstrap state.
     let cluster = former.filter(|_| config.mode == Mode::Client);
-    let membership = Arc::new(Membership::new(dir.clone(), cluster));
+    let mut membership = Membership::new(dir.clone(), cluster);
+    membership.strays = dir.work(crate::membership::cluster_id::take_strays).await?;
+    let membership = Arc::new(membership);
     membership
         .has_left
         .store(has_left, std::sync::atomic::Ordering::Relaxed);

@@ -1,5 +1,6 @@
 //! Tracks the id of this agent's cluster. The id is stored on disk and sent with every message.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 
 use quorate_autojoin::bootstrap::Predecessors;
@@ -14,6 +15,8 @@ use tokio::sync::{Mutex, watch};
 pub(crate) const RECORD: &str = "cluster";
 /// Name of the record of the clusters that this agent's cluster replaces.
 pub(crate) const PREDECESSORS: &str = "predecessors";
+/// Name of the record that carries [`Membership::strays`] over a restart within the process.
+pub(crate) const STRAYS: &str = "strays";
 
 /// Whether the agent of this data directory has joined a cluster. The agent may be running.
 pub fn is_member(data_dir: &std::path::Path) -> bool {
@@ -33,6 +36,14 @@ pub(crate) fn store_predecessors(
     Ok(all)
 }
 
+/// Reads and removes the strays, so that a later start judges them by its own store. Does blocking I/O.
+pub(crate) fn take_strays(dir: &DataDir) -> Result<BTreeSet<ClusterId>, DataDirError> {
+    let Some(strays) = dir.load(STRAYS)? else {
+        return Ok(BTreeSet::new());
+    };
+    dir.remove(STRAYS).map(|()| strays)
+}
+
 /// Holds the id of the cluster that this agent belongs to. Once set, the id does not change
 /// while the agent runs.
 #[derive(Debug)]
@@ -40,6 +51,8 @@ pub(crate) struct Membership {
     dir: DataDir,
     cluster: watch::Sender<Option<ClusterId>>,
     predecessors: watch::Sender<Predecessors>,
+    /// The clusters whose clients this server has ignored in order to restore its store's backup.
+    pub(crate) strays: BTreeSet<ClusterId>,
     /// Serialises updates, so that the values on disk and in memory agree.
     writing: Mutex<()>,
     /// Whether the agent left the cluster in its last run, and has had no leader since.
@@ -53,6 +66,7 @@ impl Membership {
             dir,
             cluster: watch::Sender::new(cluster),
             predecessors: watch::Sender::default(),
+            strays: BTreeSet::new(),
             writing: Mutex::new(()),
             has_left: AtomicBool::new(false),
         }
@@ -74,6 +88,11 @@ impl Membership {
     /// The clusters that this agent's cluster replaces.
     pub(crate) fn predecessors(&self) -> Predecessors {
         self.predecessors.borrow().clone()
+    }
+
+    /// Whether the clients of `cluster` no longer keep this server from bootstrapping.
+    pub(crate) fn disregards(&self, cluster: ClusterId) -> bool {
+        self.predecessors.borrow().contains(cluster) || self.strays.contains(&cluster)
     }
 
     pub(crate) fn watch_predecessors(&self) -> watch::Receiver<Predecessors> {

@@ -57,6 +57,7 @@ impl<'a> Advice<'a> {
                 format!("the newest backup of cluster {old} is encrypted with another key")
             }
             Cause::Released => released(old, self.reset).line,
+            Cause::Outdated(later) => outdated(place, old, *later).line,
             Cause::OtherSources => {
                 let entries = short_list(
                     manifest
@@ -118,6 +119,7 @@ impl<'a> Advice<'a> {
         let command = command(old);
         let advice = match cause {
             Cause::Released => return released(old, self.reset),
+            Cause::Outdated(later) => return outdated(place, old, *later),
             Cause::OtherKey => unusable(&BucketError::OtherKey(String::new()), old).advice,
             Cause::EmptyStore => {
                 "Mount the folder on this server, or correct its backup.url.".to_owned()
@@ -334,6 +336,20 @@ pub(super) fn released(old: ClusterId, reset: Reset<'_>) -> Warning {
             "To restore the backup, stop all new servers, run {} on each, and start them again. To \
              start without data, give all new servers another backup.url.",
             reset.command()
+        ),
+    )
+}
+
+/// The warning of a blank server whose store ends with `old`, while clients belong to a `later` cluster.
+pub(super) fn outdated(place: &Location, old: ClusterId, later: ClusterId) -> Warning {
+    Warning::new(
+        format!(
+            "{place} is outdated: it ends with cluster {old}, but clients belong to its successor {later}"
+        ),
+        format!(
+            "Give the servers the backup.url of that successor, or start its servers. To restore this \
+             store's newest backup instead, which loses all of the successor's writes, run {} here.",
+            command(later)
         ),
     )
 }

@@ -195,7 +195,7 @@ impl Successor<'_> {
                     .map_err(|missed| BucketError::store(missed.line));
             };
             // Without a claim, an operator holds the clients in order to restore by hand.
-            *is_claimed = manifest.backup.is_some() && manifest.lineage().contains(&self.cluster);
+            *is_claimed = manifest.backup.is_some() && manifest.clusters().contains(&self.cluster);
             if *is_claimed {
                 *lock(&self.components.backups.finding) = BackupAvailability::Backup;
             }
@@ -229,8 +229,8 @@ impl Successor<'_> {
             return error.map_or(Ok(()), |it| Err(BucketError::store(it)));
         }
         let name = manifest.backup.ok_or_else(missing)?.name;
-        let is_complete =
-            manifest.complete_backup == Some(name) && !self.replaces_stranger(&manifest);
+        let is_complete = manifest.complete_backup == Some(name)
+            && !self.has_met_stranger(&manifest, name.cluster);
         let (index, old) = (manifest.index, name.cluster);
         let (name, mut told) = (name.to_string(), Instant::now());
         let url = bucket.location.below(&name).to_string();
@@ -280,12 +280,14 @@ impl Successor<'_> {
         Ok(())
     }
 
-    /// Whether an operator has let in the clients of a cluster that the store does not know, and which
-    /// may have had later writes.
-    fn replaces_stranger(&self, manifest: &Manifest) -> bool {
-        let predecessors = self.components.membership.predecessors();
-        let mut clusters = predecessors.clusters().into_iter();
-        clusters.any(|old| predecessors.clients_follow(old) == Some(true) && !manifest.knows(old))
+    /// Whether this server has ignored or let in the clients of a cluster that the store does not know,
+    /// and which may have had later writes than the `restored` one.
+    fn has_met_stranger(&self, manifest: &Manifest, restored: ClusterId) -> bool {
+        let membership = &self.components.membership;
+        let mut met = membership.predecessors().clusters();
+        met.extend(&membership.strays);
+        met.into_iter()
+            .any(|other| !manifest.knows(other) && !restored.succeeds(other))
     }
 
     /// Without a new loss, this cluster takes over the record of `old`, because those writes stay lost.

@@ -13,7 +13,7 @@ use quorate_server::bucket::{Bucket, BucketError};
 use quorate_server::serve::backups::Stores;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::advice::{released, unusable};
+use super::advice::{outdated, released, unusable};
 use super::observe::{OBJECTION_TIME, POLL_INTERVAL, check_empty_store};
 use super::partners::found_by_others;
 use crate::components::Components;
@@ -114,14 +114,13 @@ impl Command<'_> {
             return Ok(None);
         };
         self.check_restore(&manifest)?;
-        let heard = components.follower().await.heard;
-        let stray = heard.into_iter().find(|cluster| !manifest.knows(*cluster));
-        if let Some(stray) = stray.filter(|_| own.is_none()) {
-            return invalid(format!(
-                "the restore cannot begin while this server knows of cluster {stray}, of which the \
-                 store has no record. If that cluster has the newer data, correct backup.url. \
-                 Otherwise run this command with the id {stray} first, which lets its clients in"
-            ));
+        let heard = components.heard_from_clients().await;
+        let later = heard
+            .into_iter()
+            .find(|other| manifest.is_outdated_by(*other));
+        if let Some(later) = later.filter(|_| own.is_none()) {
+            let Warning { line, advice } = outdated(&bucket.location, manifest.cluster, later);
+            return invalid(format!("{line}. {advice}"));
         }
         let name = wanted.unwrap_or(newest);
         if let Ok(Err(error)) =
@@ -143,7 +142,7 @@ impl Command<'_> {
             bucket.change_manifest(own, choose).await.map_err(failed)?;
         } else if name != newest
             || !manifest.is_lost()
-            || !components.membership.predecessors().contains(old)
+            || !components.membership.predecessors().names(old)
         {
             let is_chosen = wanted.is_some() || old != manifest.cluster;
             self.order(&bucket, &manifest, is_chosen.then_some(Backup::named(name)))
@@ -201,8 +200,9 @@ impl Command<'_> {
         latest.extend(source.map(|_| manifest.cluster));
         // Clients may belong to a cluster that has no backup. Any other id is a mistake.
         let old = self.replacement.old;
-        let is_unrelated = !manifest.lineage().contains(&old)
-            && self.components.follower().await.heard.contains(&old);
+        let is_unrelated = !manifest.clusters().contains(&old)
+            && (self.components.membership.strays.contains(&old)
+                || self.components.follower().await.heard.contains(&old));
         if newest.is_some() || latest.is_empty() || is_unrelated {
             return Ok(newest);
         }
@@ -221,17 +221,12 @@ impl Command<'_> {
         } = self.replacement;
         let is_related = |name: Name| {
             name.cluster == old
-                || manifest.lineage().contains(&name.cluster) && !manifest.rivals.contains(&old)
+                || manifest.clusters().contains(&name.cluster) && !manifest.rivals.contains(&old)
         };
+        let predecessors = self.components.membership.predecessors();
         if !clients_follow {
             invalid(HOLD_REFUSED.to_owned())
-        } else if self
-            .components
-            .membership
-            .predecessors()
-            .clients_follow(old)
-            == Some(true)
-        {
+        } else if predecessors.names(old) && predecessors.clients_follow(old) == Some(true) {
             refuse(released(old, self.components.dir.reset_advice()))
         } else if backup.is_some_and(|name| !is_related(name)) {
             invalid(format!(

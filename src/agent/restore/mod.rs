@@ -25,7 +25,7 @@ use quorate_api::backups::Replacement;
 use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, ReplacementDecision, consider};
 use quorate_base::datadir::{DataDirError, PeerAddress};
 use quorate_base::log::warn;
-use quorate_base::types::{ClusterId, FleetInterval, Reason, chain, short_list};
+use quorate_base::types::{ClusterId, FleetInterval, Member, Reason, chain, short_list};
 use quorate_gossip::ConflictKind;
 use quorate_gossip::members::{alive_servers, other_servers};
 use quorate_http::NodeError;
@@ -159,7 +159,7 @@ impl Components {
                 "cluster {old} still has servers, which hold its data: {alive}; see `quorate \
                  operator raft recover`, or wait until gossip reports them as failed"
             )
-        } else if !self.membership.predecessors().merged(&more).contains(old) {
+        } else if !self.membership.predecessors().merged(&more).names(old) {
             "this cluster has reached its limit of predecessors".to_owned()
         } else {
             return Ok(());
@@ -175,10 +175,24 @@ impl Components {
         self.membership.add_predecessors(more).await?;
         let all = self.membership.predecessors();
         warn!(target: "agent", detail = %all, "recorded the clusters that were replaced");
-        if self.membership.cluster().is_none() && all.len() > before.len() {
-            let _already_ending = self.end.try_send(End::Restart);
-        }
+        let has_new_cluster = all.len() > before.len();
         self.gossip.set_predecessors(all);
+        if self.membership.cluster().is_none() && has_new_cluster {
+            self.restart_ignoring(&BTreeSet::new()).await?;
+        }
+        Ok(())
+    }
+
+    /// Restarts a blank agent with an empty member list, which the clients of `strays` stay out of.
+    async fn restart_ignoring(&self, strays: &BTreeSet<ClusterId>) -> Result<(), DataDirError> {
+        let all = &self.membership.strays | strays;
+        if !all.is_empty() {
+            let stored = self
+                .dir
+                .work(move |dir| dir.store(cluster_id::STRAYS, &all));
+            stored.await?;
+        }
+        let _already_ending = self.end.try_send(End::Restart);
         Ok(())
     }
 
@@ -195,7 +209,7 @@ impl Components {
         if let Some((wan, held)) = self.router.datacenters().zip(held)
             && offers
                 .iter()
-                .all(|it| it.as_ref().is_ok_and(|it| it.predecessors.contains(held)))
+                .all(|it| it.as_ref().is_ok_and(|it| it.predecessors.names(held)))
         {
             wan.note_shared_hold(held);
         }
@@ -307,6 +321,20 @@ impl Components {
             heard,
             led: BTreeSet::new(),
         }
+    }
+
+    /// The clusters that this blank server knows only through clients or failed servers.
+    async fn heard_from_clients(&self) -> BTreeSet<ClusterId> {
+        let mut heard = self.follower().await.heard;
+        let members = self.gossip.members();
+        heard.retain(|cluster| {
+            let is_of_it = |member: &Member| member.says.cluster == Some(*cluster);
+            // An ignored cluster comes back only through a server, which may not be a member yet.
+            let is_through_server =
+                self.membership.disregards(*cluster) && !members.iter().any(is_of_it);
+            !is_through_server && !alive_servers(&members).any(|(server, _)| is_of_it(server))
+        });
+        heard
     }
 
     /// The clusters of which a known server names a leader. Failed servers are asked too, because

@@ -1,5 +1,6 @@
 //! Collects what [`decide`] needs, and carries out the stages that need only the store and the cloud.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_autojoin::backup::decide::{Cause, Stage, decide};
@@ -77,8 +78,14 @@ impl<'a> Observer<'a> {
         let mut asked = None;
         for _ in 0..WRITES_MAX {
             let read_at = Instant::now();
+            // A successor is in the manifest before it exists, so this order never takes it for a stray.
+            let heard = match self.roles {
+                Some(_) => BTreeSet::new(),
+                None => self.components.heard_from_clients().await,
+            };
             let manifest = bucket.manifest().await?;
             let mut observed = self.observe(manifest, read_at).await;
+            observed.heard = heard;
             match self.decide(&bucket, &mut observed, &mut asked).await? {
                 Stage::Write(next) => {
                     log_change(observed.manifest.as_ref(), &next);
@@ -249,6 +256,7 @@ fn blank_with_empty_store(
         addresses: stores.addresses.clone(),
         held,
         released,
+        heard: BTreeSet::new(),
         knew_of_backup: lock(&components.backups.finding).knows_of_backup(),
         bootstrap_obstacle: None,
         manifest: None,

@@ -1,14 +1,16 @@
 //! Turns a blank server's [`Stage`] into the gate of its bootstrap, and into what it tells the others.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::backups::BackupAvailability;
 use quorate_autojoin::backup::Name;
 use quorate_autojoin::backup::decide::{Cause, Stage};
+use quorate_base::datadir::DataDirError;
 use quorate_base::host::lock;
-use quorate_base::types::chain;
-use quorate_base::types::{Warning, WarningCode};
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
 use quorate_gossip::members::alive_servers;
 use quorate_server::bucket::{Bucket, BucketError};
 use quorate_server::serve::backups::Stores;
@@ -25,6 +27,8 @@ use crate::server::bootstrap::{Gate, Plan};
 const PAUSE: Duration = Duration::from_secs(5);
 /// How long a backup counts as verified, or as damaged, before it is downloaded again.
 const VERDICT_TTL: Duration = Duration::from_mins(2);
+/// Bounds the record of the ignored clusters, and the restarts that they cause.
+const STRAYS_MAX: usize = 256;
 
 /// The size of a backup, or what is wrong with it.
 type Verdict = Result<u64, BucketError>;
@@ -120,6 +124,9 @@ impl<'a> UninitialisedServer<'a> {
         let (backup, index, manifest) = match (stage, &observed.manifest) {
             (Stage::Idle, _) => return Ok(Gate::Open),
             (Stage::Restore { backup, index }, Some(manifest)) => (backup, index, manifest),
+            (Stage::Ignore(strays), _) => {
+                return self.ignore(&strays).await.map_err(with_backup);
+            }
             (Stage::Blocked(Cause::EmptyStore), _) => {
                 return Err(Wait {
                     warning: missed_backup(components).await,
@@ -134,24 +141,35 @@ impl<'a> UninitialisedServer<'a> {
         };
         let verified = self.verify(&bucket, backup).await;
         verified.map_err(|error| with_backup(unusable(&error, manifest.cluster)))?;
-        components
-            .hold_clients_of(manifest.lineage())
-            .await
-            .map_err(|error| {
-                with_backup(Warning::new(
-                    chain(&error),
-                    "Free space on this server's disk, or repair it.",
-                ))
-            })?;
+        let held = components.hold_clients_of(manifest.clusters()).await;
+        held.map_err(|error| with_backup(unwritable(&error)))?;
         Ok(Gate::Restores(Arc::new(Plan {
             partners: partners(components).await,
             own_machine: observed.own.machine.clone(),
             old: manifest.cluster,
+            last_of_lineage: manifest.last_of_lineage(&observed.released),
             bucket,
             backup,
             index,
             is_exclusive,
         })))
+    }
+
+    /// Restarts this server without the clients of these clusters.
+    async fn ignore(&self, strays: &BTreeSet<ClusterId>) -> Result<Gate, Warning> {
+        let clusters = short_list(strays);
+        if (&self.components.membership.strays | strays).len() > STRAYS_MAX {
+            return Err(Warning::new(
+                format!(
+                    "clients of more than {STRAYS_MAX} other clusters call this server, such as {clusters}"
+                ),
+                "Stop those clients or correct their retry_join, and restart this server.",
+            ));
+        }
+        warn!(target: "agent.backup", clusters, "ignoring clients of other clusters than the store's");
+        let restarted = self.components.restart_ignoring(strays).await;
+        restarted.map_err(|error| unwritable(&error))?;
+        Ok(Gate::Closed)
     }
 
     async fn verify(&mut self, bucket: &Bucket, backup: Name) -> Verdict {
@@ -206,5 +224,12 @@ fn slow(components: &Components) -> Warning {
         ),
         "A large backup takes a while to verify. Otherwise check that this server reaches the store \
          and the cloud's API; it keeps trying.",
+    )
+}
+
+fn unwritable(error: &DataDirError) -> Warning {
+    Warning::new(
+        chain(error),
+        "Free space on this server's disk, or repair it.",
     )
 }

@@ -41,8 +41,6 @@ pub(super) fn add_facts(facts: &mut Facts, components: &Components, raft: &Raft,
         }
         facts.lost_cluster = lost_cluster(&members);
         facts.restores_from = components.backups.first_url();
-        facts.is_unknown_to_store = (facts.lost_cluster.as_ref())
-            .is_some_and(|lost| components.backups.is_unknown(lost.id));
         facts.is_store_empty = *lock(&components.backups.finding) == BackupAvailability::Empty;
     }
 }

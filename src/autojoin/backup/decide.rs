@@ -24,6 +24,8 @@ pub enum Stage {
     ListBackups,
     /// Fill in [`Observed::cloud`] for the machines of these servers.
     AskCloud(Vec<Server>),
+    /// Stop listening to the clients of these clusters, so that they hold up no restore.
+    Ignore(BTreeSet<ClusterId>),
     /// Create the next manifest.
     Write(Box<Manifest>),
     /// Stop serving, also after a restart, or with `false` serve again.
@@ -50,6 +52,8 @@ pub enum Cause {
     SeveralClusters(BTreeSet<ClusterId>),
     /// A copy of the cluster has stored backups too.
     Copied,
+    /// Clients belong to this later cluster of the lineage, which the store does not know.
+    Outdated(ClusterId),
     BackupsMissing,
     OtherKey,
     /// An operator has let its clients in without a restore.
@@ -129,9 +133,26 @@ impl Observed {
         require(!has_backup, Cause::EmptyStore).map(|()| Stage::Idle)
     }
 
+    /// The store decides what is restored. A client can only show that the store is outdated.
+    fn weigh_clients(&self, manifest: &Manifest) -> Step<()> {
+        let mut others = &self.heard - &self.released;
+        others.remove(&manifest.cluster);
+        let (later, strays): (BTreeSet<_>, BTreeSet<_>) = others
+            .into_iter()
+            .partition(|cluster| manifest.is_outdated_by(*cluster));
+        match later.into_iter().max_by_key(|cluster| cluster.number()) {
+            Some(latest) => Err(Stage::Blocked(Cause::Outdated(latest))),
+            None if strays.is_empty() => Ok(()),
+            None => Err(Stage::Ignore(strays)),
+        }
+    }
+
     fn as_blank(&self, manifest: &Manifest) -> Step {
         let latest = manifest.with_newest(self.stored(manifest)?.newest);
         let is_released = self.released.contains(&manifest.cluster);
+        if latest.backup.is_some() && !is_released {
+            self.weigh_clients(manifest)?;
+        }
         // An order to start without a backup is for the leader of the new cluster.
         let restores = |order: &&Order| !is_released && order.backup.or(latest.backup).is_some();
         if let Some(order) = self.order(manifest).filter(restores) {
@@ -397,7 +418,7 @@ impl Observed {
             return self.declare_lost(manifest, None, Vec::new());
         }
         require(
-            !is_replaced && !manifest.lineage().contains(&member.cluster),
+            !is_replaced && !manifest.clusters().contains(&member.cluster),
             Cause::Replaced,
         )?;
         Err(Stage::Blocked(Cause::SeveralClusters(
@@ -491,11 +512,15 @@ impl Observed {
     /// Fails if the backups may come from servers other than those that this one replaces.
     fn check_origin(&self, manifest: &Manifest) -> Step<()> {
         require(!manifest.is_disputed(), Cause::Copied)?;
-        let is_recorded = manifest.sources != [UNKNOWN_SOURCE];
         require(
-            is_recorded,
+            manifest.sources != [UNKNOWN_SOURCE],
             Cause::Doubt("the store has lost its record of them".to_owned()),
         )?;
+        require(!self.has_other_sources(manifest), Cause::OtherSources)
+    }
+
+    /// Whether this server is known to have another `retry_join` than the manifest's cluster.
+    fn has_other_sources(&self, manifest: &Manifest) -> bool {
         let shares = |own: &[String], listed: &[String]| {
             own == listed || own.iter().any(|entry| listed.contains(entry))
         };
@@ -507,7 +532,7 @@ impl Observed {
         };
         // Each server may have its own list, and the manifest has only the leader's.
         let is_listed = self.own.machine.is_some() && manifest.servers.contains(&self.own);
-        require(has_same_sources || is_listed, Cause::OtherSources)
+        !has_same_sources && !is_listed && manifest.sources != [UNKNOWN_SOURCE]
     }
 
     fn check_settings(&self) -> Step<()> {
@@ -581,6 +606,7 @@ impl Observed {
         next.phase = Phase::Lost {
             declared_by: self.own.clone(),
             committed: next.backup.map_or_default(Backup::committed),
+            ends_lineage: manifest.ends_lineage() || self.has_other_sources(manifest),
         };
         next.servers = survivors;
         next.has_old_machines = false;

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::records::{Backup, Name, Position, Server, SuccessorRecord, as_text, as_texts};
 use super::stop::{self, Stop};
 
-/// How many clusters back a client may be and still follow. A group that is scaled to zero each night
-/// makes a cluster a day, and an agent records only 64 predecessors.
+/// How many earlier clusters the manifest names. A client of version 0.8 follows only a successor that
+/// names its cluster, and the ids of that version have no lineage. Other clients need just one name.
 pub(crate) const PREDECESSORS_MAX: usize = 32;
 
 /// Bounds the record's size. Older backups of predecessors are left in the store.
@@ -78,6 +78,9 @@ pub enum Phase {
         declared_by: Server,
         /// The position of its last backup at that time.
         committed: Position,
+        /// Whether servers with another `retry_join` have taken over, as in a drill.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        ends_lineage: bool,
     },
 }
 
@@ -163,15 +166,39 @@ impl Manifest {
         self.challenge.as_ref()?.order.as_ref()
     }
 
-    /// The manifest's cluster and its predecessors. Clients may belong to any of them.
-    pub fn lineage(&self) -> BTreeSet<ClusterId> {
+    /// The manifest's cluster and the predecessors that it names.
+    pub fn clusters(&self) -> BTreeSet<ClusterId> {
         let earlier = self.predecessors.iter().map(|old| old.cluster);
         earlier.chain([self.cluster]).collect()
     }
 
     /// Whether `cluster` has stored backups here, as far as the manifest remembers.
     pub fn knows(&self, cluster: ClusterId) -> bool {
-        self.lineage().contains(&cluster) || self.rivals.contains(&cluster)
+        self.clusters().contains(&cluster) || self.rivals.contains(&cluster)
+    }
+
+    /// Whether `cluster` has continued this manifest's somewhere else, so that this store is outdated.
+    pub fn is_outdated_by(&self, cluster: ClusterId) -> bool {
+        cluster.succeeds(self.cluster) && !self.knows(cluster)
+    }
+
+    /// The cluster whose number the successor has to exceed, or `None` if it starts a new lineage.
+    /// An operator may have gone back to this manifest's cluster from a later one, or `overruled` one.
+    pub fn last_of_lineage(&self, overruled: &BTreeSet<ClusterId>) -> Option<ClusterId> {
+        let known = &self.clusters() | overruled;
+        let later = known.into_iter().filter(|old| old.succeeds(self.cluster));
+        let last = later.max_by_key(|old| old.number());
+        (!self.ends_lineage()).then(|| last.unwrap_or(self.cluster))
+    }
+
+    pub(crate) const fn ends_lineage(&self) -> bool {
+        matches!(
+            self.phase,
+            Phase::Lost {
+                ends_lineage: true,
+                ..
+            }
+        )
     }
 
     /// Whether others have taken the place of this server of `cluster`, or may do so at any time.

@@ -23,6 +23,9 @@ pub struct Observed {
     pub held: BTreeSet<ClusterId>,
     /// Those whose clients may follow.
     pub released: BTreeSet<ClusterId>,
+    /// The clusters that keep this blank server from bootstrapping, although it knows no live server
+    /// of them. It has heard of them before it read the manifest.
+    pub heard: BTreeSet<ClusterId>,
     /// Whether this server has known of a backup before.
     pub knew_of_backup: bool,
     /// Why this server and its peers could not bootstrap a cluster, even if all were blank.

@@ -64,6 +64,7 @@ fn predecessor(cluster: ClusterId, was_challenged: bool, last_index: Option<u64>
 
 fn lost() -> Phase {
     Phase::Lost {
+        ends_lineage: false,
         declared_by: servers("b", &[4]).remove(0),
         committed: Position::at(50),
     }
@@ -111,6 +112,7 @@ fn observed(mut present: Vec<Server>, member: Option<Member>, manifest: Manifest
         addresses: serving().addresses.unwrap(),
         held: [].into(),
         released: [].into(),
+        heard: [].into(),
         knew_of_backup: true,
         bootstrap_obstacle: None,
         manifest: Some(manifest),

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_base::types::{ClusterId, RaftId};
 use serde::{Deserialize, Serialize};
 
-use super::{Ballot, BootstrapState, Predecessors, Proposal, Server};
+use super::{Ballot, BootstrapState, Proposal, Server};
 
 /// Maximum number of discovered clusters that a server remembers. The limit can be small, because a
 /// server joins no cluster at all once it knows of two.
@@ -212,11 +212,11 @@ impl Ledger {
         Some(next)
     }
 
-    /// Forgets the clusters that an operator has declared lost, so that they no longer prevent a
+    /// Forgets the clusters that are replaced or ignored, so that they no longer prevent a
     /// bootstrap. Returns `None` if none of them is recorded.
-    pub fn without(&self, lost: &Predecessors) -> Option<Self> {
+    pub fn without(&self, is_dropped: impl Fn(ClusterId) -> bool) -> Option<Self> {
         let mut next = self.clone();
-        next.heard.retain(|cluster| !lost.contains(*cluster));
+        next.heard.retain(|cluster| !is_dropped(*cluster));
         (next != *self).then_some(next)
     }
 

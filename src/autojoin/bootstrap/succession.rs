@@ -9,11 +9,13 @@ use std::fmt;
 use quorate_base::types::{ClusterId, short_list};
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of predecessors. Each one is a disaster that an operator has handled.
+/// Bounds the record. Servers name at most 33 clusters from a store, and the others by command.
 const PREDECESSORS_MAX: usize = 64;
 
 /// The clusters that this agent's cluster replaces, or will replace once it is bootstrapped. The
 /// value says whether their clients may follow yet.
+///
+/// An entry also stands for all earlier clusters of its lineage, so a client follows after any absence.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Predecessors(BTreeMap<ClusterId, bool>);
 
@@ -51,8 +53,19 @@ impl Predecessors {
         Self([(cluster, clients_follow)].into())
     }
 
+    /// Whether `cluster` is replaced, by name or as part of a lineage.
     pub fn contains(&self, cluster: ClusterId) -> bool {
+        self.clients_follow(cluster).is_some()
+    }
+
+    /// Whether `cluster` has an entry of its own.
+    pub fn names(&self, cluster: ClusterId) -> bool {
         self.0.contains_key(&cluster)
+    }
+
+    /// The predecessor with the highest number, whose lineage a new cluster continues.
+    pub fn latest(&self) -> Option<ClusterId> {
+        self.0.keys().copied().max_by_key(|old| old.number())
     }
 
     pub fn clusters(&self) -> Vec<ClusterId> {
@@ -61,7 +74,10 @@ impl Predecessors {
 
     /// Whether the clients of `cluster` may follow; `None` if it is no predecessor.
     pub fn clients_follow(&self, cluster: ClusterId) -> Option<bool> {
-        self.0.get(&cluster).copied()
+        let later = self.0.iter().filter(|(old, _)| old.succeeds(cluster));
+        // The clients of an earlier cluster wait as long as those of any later one.
+        let inherited = later.map(|(_, follow)| follow).min();
+        self.0.get(&cluster).or(inherited).copied()
     }
 
     /// A predecessor whose clients may not follow yet.
@@ -88,7 +104,7 @@ impl Predecessors {
     /// Whether an offer with this record could move the agent.
     pub fn concerns(&self, agent: &Follower) -> bool {
         match agent.cluster {
-            Some(own) => !agent.is_server && self.0.get(&own) == Some(&true),
+            Some(own) => !agent.is_server && self.clients_follow(own) == Some(true),
             None => agent.heard.iter().any(|cluster| self.contains(*cluster)),
         }
     }
@@ -121,8 +137,13 @@ pub fn consider(agent: &Follower, offer: &Offer) -> ReplacementDecision {
         (ours, theirs) if ours == theirs => lost.collect(),
         // The agent may yet join a third cluster, so it takes no invitation along.
         (None, _) => {
-            let heard = lost.filter(|(id, _)| agent.heard.contains(id));
-            heard.map(|(id, _)| (id, false)).collect()
+            let is_lost = |id: &&ClusterId| {
+                offer.predecessors.contains(**id)
+                    && !agent.led.contains(id)
+                    && offer.cluster != Some(**id)
+            };
+            let heard = agent.heard.iter().filter(is_lost);
+            heard.map(|id| (*id, false)).collect()
         }
         (Some(own), Some(next))
             if offer.has_leader

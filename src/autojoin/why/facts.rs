@@ -116,8 +116,6 @@ pub struct Facts {
     pub restores_from: Option<String>,
     /// Whether it has found that store empty.
     pub is_store_empty: bool,
-    /// Whether that store has backups, but no record of the lost cluster.
-    pub is_unknown_to_store: bool,
     /// How this client's last enrolment has failed.
     pub enrolment: Option<Reason>,
     /// What the agent's other tasks have observed.

@@ -132,7 +132,7 @@ impl Admission {
         if self.is_deferring(&table.list) {
             clusters.extend(self.deferred.iter().flat_map(Deferred::clusters));
         }
-        clusters.retain(|cluster| !table.list.disregards(Some(*cluster)));
+        clusters.retain(|cluster| !table.list.predecessors.names(*cluster));
         clusters
     }
 
@@ -140,7 +140,10 @@ impl Admission {
     /// notice that it has reached two different clusters. Peers in other datacenters are ignored.
     pub(crate) fn meet(&mut self, now: Instant, list: &List, partner: &Record) {
         let is_local = partner.says.datacenter == list.own().datacenter;
-        if list.own().cluster.is_none() && is_local && !list.disregards(partner.says.cluster) {
+        if list.own().cluster.is_none()
+            && is_local
+            && !list.disregards(&partner.says, partner.state)
+        {
             self.met.add(now, partner);
         }
     }

@@ -64,7 +64,7 @@ impl PushPull<'_> {
         match answer {
             Message::List(_) if self.phase == Phase::Left => Err(GossipError::Stopped),
             // The address is no unknown server that the bootstrap would have to wait for.
-            Message::List(list) if self.table.list.disregards(list.from.says.cluster) => {
+            Message::List(list) if self.table.list.disregards(&list.from.says, list.from.state) => {
                 Ok(Partner::Other(list.from.says.node_id))
             }
             Message::List(list) => {

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::{Entry, Roster};
 use crate::identity::Identity;
+use crate::wire::swim::State;
 
 /// Members that are down, and since when; the oldest first.
 type Down = Vec<(Instant, NodeId)>;
@@ -48,6 +49,8 @@ pub(crate) struct List {
     changed: BTreeSet<String>,
     /// The clusters that this agent's cluster replaces.
     pub(crate) predecessors: Predecessors,
+    /// The clusters that the store of this blank server does not belong to.
+    pub(crate) strays: BTreeSet<ClusterId>,
     pub(crate) name_owners: NameOwners,
 }
 
@@ -66,6 +69,7 @@ impl List {
             roster: Roster::default(),
             changed: BTreeSet::new(),
             predecessors: Predecessors::default(),
+            strays: BTreeSet::new(),
             name_owners: NameOwners(Box::new(|_| None)),
         };
         list.insert(own);
@@ -84,9 +88,17 @@ impl List {
         self.cluster
     }
 
-    /// Whether this agent has no cluster yet, and must disregard `cluster` because it was replaced.
-    pub(crate) fn disregards(&self, cluster: Option<ClusterId>) -> bool {
-        self.own.cluster.is_none() && cluster.is_some_and(|it| self.predecessors.contains(it))
+    /// Whether this agent has no cluster yet, and must disregard a member because of its cluster.
+    /// A live server counts unless its cluster was replaced by name, because it may still serve.
+    pub(crate) fn disregards(&self, member: &Announcement, state: State) -> bool {
+        let Some(cluster) = member.cluster.filter(|_| self.own.cluster.is_none()) else {
+            return false;
+        };
+        if member.server().is_some() && state != State::Down {
+            self.predecessors.names(cluster)
+        } else {
+            self.predecessors.contains(cluster) || self.strays.contains(&cluster)
+        }
     }
 
     pub(crate) fn get(&self, node_id: NodeId) -> Option<&Entry> {

@@ -20,6 +20,9 @@ pub(super) fn admit(list: &List, says: &Announcement, state: State) -> Verdict {
     if list.own().datacenter != says.datacenter {
         return refuse(list, ConflictKind::Datacenter, list.own(), says);
     }
+    if list.disregards(says, state) {
+        return refuse(list, ConflictKind::Cluster, list.own(), says);
+    }
     admit_cluster(list, says)?;
     // If a live member already has this node id, refuse an announcement that renames the member or
     // that comes from a second process at a different address.
@@ -92,9 +95,6 @@ pub(super) fn admit_own(list: &List, says: &Announcement) -> Verdict {
 
 /// Refuses an announcement whose cluster id differs from that of the members already in the list.
 fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
-    if list.disregards(says.cluster) {
-        return refuse(list, ConflictKind::Cluster, list.own(), says);
-    }
     let ours = list.cluster();
     if says.cluster.is_none() || ours.is_none() || says.cluster == ours {
         return Ok(());

@@ -2,9 +2,9 @@
 
 #[path = "../../../src/autojoin/backup/decide.rs"]
 mod decide;
-#[expect(dead_code, reason = "only the agent asks whether a cluster is known")]
 #[path = "../../../src/autojoin/backup/manifest.rs"]
 mod manifest;
+mod nights;
 #[expect(dead_code, reason = "the model's cloud answers at once")]
 #[path = "../../../src/autojoin/backup/observed.rs"]
 mod observed;
@@ -31,7 +31,7 @@ const FIRST: ClusterId = ClusterId::new(1);
 const PRODUCTION: &str = "servers.example";
 
 /// What the searches check. The manual names these beside its rules.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Property {
     /// Of the clusters that reach one store, only one goes on serving.
     OneClusterServes,
@@ -49,6 +49,12 @@ enum Property {
     OrderlyStopLosesNothing,
     /// A backup counts as complete only if it has every acknowledged write.
     CompleteBackupLacksNothing,
+    /// A client of any earlier cluster of the lineage holds up no restore, and follows the successor.
+    ClientFollowsAfterAnyAbsence,
+    /// A client of another lineage holds up no restore, and stays out.
+    StrayClientStopsNothing,
+    /// A store is not restored while a client belongs to a later cluster of its lineage.
+    OutdatedStoreWaits,
 }
 
 fn server(raft_id: usize, machine: usize) -> Server {
@@ -120,6 +126,7 @@ fn observed(own: Server, manifest: Manifest, newest: Option<Backup>) -> Observed
         addresses: vec![PRODUCTION.to_owned()],
         held: BTreeSet::new(),
         released: BTreeSet::new(),
+        heard: BTreeSet::new(),
         knew_of_backup: false,
         bootstrap_obstacle: None,
         manifest: Some(manifest),

@@ -123,6 +123,7 @@ impl World {
 fn restored(committed: Position) -> Result<BTreeSet<Position>, Property> {
     let manifest = Manifest {
         phase: Phase::Lost {
+            ends_lineage: false,
             declared_by: server(0, 0),
             committed,
         },

@@ -39,6 +39,8 @@ pub(crate) struct Partners {
 pub(crate) struct Plan {
     pub(crate) bucket: Bucket,
     pub(crate) old: ClusterId,
+    /// `None` if the new cluster starts a lineage.
+    pub(crate) last_of_lineage: Option<ClusterId>,
     pub(crate) backup: Name,
     pub(crate) index: u64,
     pub(crate) own_machine: Option<Machine>,

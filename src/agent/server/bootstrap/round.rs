@@ -60,13 +60,18 @@ impl BootstrapDriver {
         draft: Draft,
         failures: &mut Failures,
     ) -> Result<(), BootstrapError> {
-        let cluster = ClusterId::random(rand::random());
         // Taken before any server agrees, so that each agreement is newer than what the plan has read.
         let plan = match self.gate() {
             Gate::Open => None,
             Gate::Restores(plan) => Some(plan),
             Gate::Closed | Gate::Agrees(_) => return Ok(()),
         };
+        let last = match &plan {
+            Some(plan) => plan.last_of_lineage,
+            None => self.deps.membership.predecessors().latest(),
+        };
+        let random = rand::random();
+        let cluster = last.map_or_else(|| ClusterId::random(random), |last| last.successor(random));
         let mut tally = {
             let mut ledger_store = self.ledger_store.lock().await;
             let Some((ledger, tally)) = Tally::begin(&self.view(&ledger_store), draft, cluster)

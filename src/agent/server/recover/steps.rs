@@ -110,7 +110,7 @@ impl Recovery {
             is_voter: true,
             ..found.own()?
         };
-        let to = ClusterId::random(rand::random());
+        let to = found.cluster.successor(rand::random());
         Self::store_intent(&dir, path, &found, |from, backup| Intent {
             from,
             to,

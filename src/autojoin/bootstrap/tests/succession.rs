@@ -194,3 +194,16 @@ fn record_names_its_clusters_and_the_one_whose_clients_are_held() {
     assert_eq!(record.held(), Some(OTHER));
     assert_eq!(record.to_string(), format!("{OLD}, {OTHER} (clients held)"));
 }
+
+#[test]
+fn entry_stands_for_the_earlier_clusters_of_its_lineage_and_holds_their_clients() {
+    let second = OLD.successor(0);
+    let (third, fork) = (second.successor(0), OLD.successor(u128::MAX));
+    let record = Predecessors::of(third, true);
+    let follow = [OLD, fork, third.successor(0), OTHER].map(|id| record.clients_follow(id));
+    assert_eq!(follow, [Some(true), Some(true), None, None]);
+    let held = record.merged(&Predecessors::of(second, false));
+    let follow = [OLD, second, third].map(|id| held.clients_follow(id));
+    assert_eq!(follow, [Some(false), Some(false), Some(true)]);
+    assert_eq!((held.latest(), held.names(OLD)), (Some(third), false));
+}

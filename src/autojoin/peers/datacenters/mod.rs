@@ -349,7 +349,10 @@ impl Table {
     /// Decides whether this cluster, `own`, deals with the one that makes a claim.
     pub fn judge(&self, own: ClusterId, claim: &Claim) -> Result<(), Rejection> {
         let removal = self.removal(claim.cluster);
-        let is_replaced = |row: &Row| row.is_silent() && claim.replaces.contains(&row.cluster);
+        let is_replaced = |row: &Row| {
+            let stands_for_row = |old: &ClusterId| *old == row.cluster || old.succeeds(row.cluster);
+            row.is_silent() && claim.replaces.iter().any(stands_for_row)
+        };
         match self.rows.get(&claim.name) {
             _ if claim.name == self.own && claim.cluster == own => Ok(()),
             // The second case is a copy of this cluster's data under another name.

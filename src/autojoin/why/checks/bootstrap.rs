@@ -18,8 +18,7 @@ pub(in crate::why) fn backup(facts: &Facts) -> Outcome {
     let is_held_up = facts.bootstrap_in(&HELD_UP).is_some() || !facts.not_calling.is_empty();
     let code = WarningCode::RestoreWaiting;
     let warning = facts.warnings.get(&code);
-    // A cluster that the store does not know comes first, because it keeps any restore from beginning.
-    let warning = warning.filter(|_| is_held_up && !facts.is_unknown_to_store);
+    let warning = warning.filter(|_| is_held_up);
     warning
         .map(|warning| Problem::of_warning(Reason::FoundingBlocked, code, warning))
         .into()
@@ -170,12 +169,6 @@ fn not_added(mut state: Readiness, facts: &Facts) -> Problem {
         Some(url) if facts.is_store_empty => format!(
             "This server has found no backup at {url}. If there should be one, mount the folder or \
              correct backup.url, and do nothing else. {replace}"
-        ),
-        Some(url) if facts.is_unknown_to_store => format!(
-            "{url} has backups, but knows nothing of cluster {0}. If that cluster has the newer data, \
-             correct backup.url. Otherwise its clients are strays: run `quorate operator raft \
-             replace-cluster {0}` on this server, which lets them in and the restore go on.",
-            lost.id
         ),
         Some(url) => format!("Wait: this server is still looking for a backup at {url}."),
     };

@@ -255,3 +255,35 @@ fn blank_partner_whose_list_holds_another_cluster_is_refused() {
         );
     }
 }
+
+#[test]
+fn blank_agent_ignores_a_stray_or_earlier_cluster_unless_one_of_its_servers_is_alive() {
+    let [stray, first] = [1, 2].map(ClusterId::random);
+    let replaced = first.successor(0);
+    let server = Role::Server(ServerRole {
+        raft_id: RaftId::new(2),
+        rpc_addr: SocketAddr::from(([127, 0, 0, 2], 8300)),
+        expect: None,
+        bootstrap: false,
+    });
+    let mut table = table();
+    table.list.strays = [stray].into();
+    table.list.predecessors = quorate_autojoin::bootstrap::Predecessors::of(replaced, false);
+    for (cluster, role, state, is_disregarded) in [
+        (stray, Role::Client, State::Alive, true),
+        (stray, server.clone(), State::Down, true),
+        (stray, server.clone(), State::Alive, false),
+        (first, Role::Client, State::Alive, true),
+        (first, server.clone(), State::Alive, false),
+        (replaced, server, State::Alive, true),
+        (replaced.successor(0), Role::Client, State::Alive, false),
+    ] {
+        let member = Announcement {
+            cluster: Some(cluster),
+            role,
+            ..says("a", 2)
+        };
+        let found = table.list.disregards(&member, state);
+        assert_eq!(found, is_disregarded, "{member:?} {state:?}");
+    }
+}

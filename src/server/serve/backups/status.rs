@@ -9,7 +9,7 @@ use quorate_api::warnings::Warnings;
 use quorate_autojoin::backup::{Machine, Manifest, Name};
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::host::lock;
-use quorate_base::types::{ClusterId, RaftId, Warning, WarningCode};
+use quorate_base::types::{RaftId, Warning, WarningCode};
 use quorate_config::BackupConfig;
 use quorate_raft::Raft;
 use quorate_state::State;
@@ -88,14 +88,6 @@ impl BackupStatus {
 
     pub fn first_url(&self) -> Option<String> {
         Some(lock(&self.destinations).first()?.destination.url.clone())
-    }
-
-    /// Whether the store belongs to a cluster, and has no record of this one.
-    pub fn is_unknown(&self, cluster: ClusterId) -> bool {
-        let manifest = lock(&self.manifest);
-        manifest
-            .as_ref()
-            .is_some_and(|manifest| !manifest.knows(cluster))
     }
 
     pub fn is_successor(&self) -> bool {

@@ -8,7 +8,7 @@ fn copy_disk(site: &Site, from: u8, to: u8) {
 }
 
 /// Copies a folder's content, and keeps what only the target has, as `aws s3 sync` does.
-fn copy(site: &Site, from: &str, to: &str) {
+pub(super) fn copy(site: &Site, from: &str, to: &str) {
     let [from, to] = [from, to].map(|name| site.world.path(name));
     let copied = std::process::Command::new("cp")
         .arg("-aT")

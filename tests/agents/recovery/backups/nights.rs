@@ -39,35 +39,121 @@ async fn orderly_night_keeps_the_limits_and_the_warning_of_an_earlier_loss() {
     assert!(limits.contains("123"), "{limits}");
 }
 
+/// Starts a server with the same `retry_join` as all others here, which leads to agent 9.
+fn beside_client(site: &Site, n: u8) -> Agent {
+    let join = format!("-retry-join={}", site.world.addr(9));
+    let lenient = "-hcl=bootstrap_safety = \"open\"";
+    site.server_with(n, &["-bootstrap-expect=1", &join, lenient])
+}
+
+/// Starts agent 9 as a client of `server`'s cluster, and kills it once it has seen that server stop.
+async fn client_that_is_off(site: &Site, server: Agent) -> Agent {
+    let join = format!("-retry-join={}", server.addr());
+    let mut client = site.world.agent(9, &[&join]);
+    explains(&client, &["\"ready\""]).await;
+    evening(server).await;
+    client.kill().await;
+    client
+}
+
 #[tokio::test]
 #[ignore = "waits for an objection"]
-async fn client_of_a_cluster_that_the_store_lacks_is_named_and_the_restore_warns() {
+async fn stray_client_is_named_and_stays_out_while_the_backup_is_restored() {
     let site = Site::new();
     let old = site.server(1);
     back_up(&old, "k", "kept").await;
     let id = evening(old).await;
     let mut other = site.unaware(2, &["-bootstrap-expect=1"]);
-    let client = site
-        .world
-        .agent(3, &[&format!("-retry-join={}", other.addr())]);
+    let [first, later] = [2, 4].map(|n| format!("-retry-join={}", site.world.addr(n)));
+    let client = site.world.agent(9, &[&first, &later, "-retry-interval=1s"]);
     explains(&client, &["\"ready\""]).await;
     let stray = other.cluster_id().await;
     other.kill().await;
 
-    let join = format!("-retry-join={}", client.addr());
-    let new = site.server_with(4, &["-bootstrap-expect=1", &join]);
-    let command = format!("replace-cluster {stray}");
-    explains(&new, &["belong to it: n3", "knows nothing of", &command]).await;
-    site.refuses(4, &id, &stray).await;
-    eventually("the other server counts as failed", || async {
-        let replaced = site.run(4, &format!("operator raft {command}")).await;
-        (replaced.code == Some(0)).then_some(())
-    })
-    .await;
+    let new = beside_client(&site, 4);
+    let ignored = new.logged("ignoring clients of other clusters").await;
+    assert!(ignored.contains(&stray), "{ignored}");
     explains(&new, &["founding-blocked", &id]).await;
     site.replace(4, &id).await;
     assert_eq!(first_answer(&new, "k").await, "kept");
+    explains(&new, &["backup-restored", "other-cluster", "n9", &stray]).await;
+    assert_eq!(client.cluster_id().await, stray);
+
+    site.succeeds(4, &format!("operator raft replace-cluster {stray}"))
+        .await;
+    client.logged("following the successor").await;
+}
+
+#[tokio::test]
+#[ignore = "waits twice for an objection"]
+async fn client_of_a_later_cluster_holds_up_an_outdated_store_until_an_operator_overrules_it() {
+    let mut site = Site::new();
+    let old = beside_client(&site, 1);
+    back_up(&old, "k", "kept").await;
+    let id = evening(old).await;
+    forks::copy(&site, "store", "moved");
+    let moved = format!("file://{}", site.world.path("moved").display());
+    let outdated = std::mem::replace(&mut site.url, moved);
+    let successor = beside_client(&site, 2);
+    explains(&successor, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    first_answer(&successor, "k").await;
+    successor.write("k", "later").await;
+    let later = successor.cluster_id().await;
+    let mut client = client_that_is_off(&site, successor).await;
+
+    site.url = outdated;
+    client.restart();
+    explains(&client, &["\"Code\""]).await;
+    let new = beside_client(&site, 3);
+    let command = format!("replace-cluster {later}");
+    explains(&new, &["founding-blocked", "is outdated", &command]).await;
+    site.refuses(3, &id, "is outdated").await;
+    eventually("the successor's server counts as failed", || async {
+        let overruled = site.run(3, &format!("operator raft {command}")).await;
+        (overruled.code == Some(0)).then_some(())
+    })
+    .await;
+    explains(&new, &[&format!("replace-cluster {id}")]).await;
+    site.replace(3, &id).await;
+    assert_eq!(first_answer(&new, "k").await, "kept");
     explains(&new, &["backup-restored"]).await;
+    client.logged("following the successor").await;
+}
+
+#[tokio::test]
+#[ignore = "waits twice for an objection"]
+async fn client_follows_a_successor_that_does_not_name_its_cluster() {
+    let site = Site::new();
+    let old = beside_client(&site, 1);
+    back_up(&old, "k", "kept").await;
+    let id = old.cluster_id().await;
+    let mut client = client_that_is_off(&site, old).await;
+    let second = beside_client(&site, 2);
+    explains(&second, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    first_answer(&second, "k").await;
+    let second = evening(second).await;
+    // The manifest forgets the first cluster, as it does after 32 nights.
+    for entry in site.world.path("store/dc1/head").read_dir().unwrap() {
+        let path = entry.unwrap().path();
+        let mut record: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+        if let Some(predecessors) = record.get_mut("predecessors") {
+            *predecessors = Value::Array(Vec::new());
+            std::fs::write(path, record.to_string()).unwrap();
+        }
+    }
+
+    client.restart();
+    explains(&client, &["\"Code\""]).await;
+    let third = beside_client(&site, 3);
+    third.logged("ignoring clients of other clusters").await;
+    explains(&third, &["founding-blocked", &second]).await;
+    site.replace(3, &second).await;
+    third.logged("no write is lost").await;
+    client.logged("following the successor").await;
+    assert_eq!(first_answer(&client, "k").await, "kept");
+    assert_eq!(third.stat("quorate", "replaces").await, second);
 }
 
 #[cfg(feature = "aws")]

@@ -146,9 +146,9 @@ impl BootstrapDriver {
         let peers = &self.deps.peers;
         let (contact, last_said) = peers.table(|table, now| table.standing(role.raft_id, now));
         // A server that still waits for a replaced cluster is about to learn of that. Ask it again.
-        let lost = self.deps.membership.predecessors();
-        let last_said = last_said
-            .filter(|said| !matches!(said, BootstrapState::Heard(it) if lost.contains(*it)));
+        let last_said = last_said.filter(|state| {
+            !matches!(state, BootstrapState::Heard(old) if self.deps.membership.disregards(*old))
+        });
         Some(Peer {
             server: Server {
                 node_id: member.says.node_id,
