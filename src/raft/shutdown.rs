@@ -29,6 +29,14 @@ impl Raft {
         reason
     }
 
+    /// Waits until a leader turns out to lack entries that this node has committed, so that acknowledged
+    /// writes are lost. From then on this node takes no entries, and its log keeps those writes.
+    pub async fn contradicted(&self) {
+        let mut is_contradicted = self.inner.inbox.is_contradicted.subscribe();
+        // The inbox has the sender, and outlives this call.
+        drop(is_contradicted.wait_for(|is_so| *is_so).await);
+    }
+
     async fn ended(&self) -> String {
         // Detect the exit of openraft's core task by waiting for a metrics channel to close. Use
         // `server_metrics`, because `metrics` would wake us on every heartbeat.

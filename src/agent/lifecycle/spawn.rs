@@ -27,6 +27,7 @@ use crate::peers::Prober;
 use crate::peers::datacenters::Datacenters;
 use crate::route::secondaries;
 use crate::server::bootstrap::Gate;
+use crate::server::lost_writes::LostWrites;
 use crate::server::{addresses, rejoin_age};
 use crate::settings::{auto_reload, changed_files};
 use crate::shutdown::{default_deny, removal};
@@ -143,6 +144,10 @@ pub(super) fn server(
         let reason = failing.failed().await;
         let _already_ending = end.try_send(End::Failed(format!("raft failed: {reason}")));
     });
+    tasks.spawn(
+        "lost-writes",
+        watch_for_lost_writes(Arc::clone(components), raft.clone()),
+    );
     let link = ReplicaLink(Arc::downgrade(components));
     local.replica().connect(Box::new(link));
     tasks.spawn(
@@ -195,6 +200,17 @@ pub(super) fn server(
     );
     datacenters(components, tasks, resources.datacenters);
     backups(components, tasks, resources.gate);
+}
+
+async fn watch_for_lost_writes(components: Arc<Components>, raft: quorate_raft::Raft) {
+    let Components { dir, clock, .. } = &*components;
+    LostWrites::report(dir, &components.why.warnings, clock.now_ms()).await;
+    raft.contradicted().await;
+    let loss = LostWrites {
+        raft_id: raft.status().id,
+        at_ms: clock.now_ms(),
+    };
+    let _already_ending = components.end.try_send(loss.record(dir).await);
 }
 
 /// Starts a server's scheduled backups, and its restore at bootstrap.

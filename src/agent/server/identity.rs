@@ -1,5 +1,5 @@
 //! Gives a starting server its raft id: the stored one, or a new one if its node id has changed, its
-//! log is gone, or its data has become a backup.
+//! log is gone, or its data has become a backup or contradicts its leader's.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,7 @@ use quorate_raft::offline;
 use serde::{Deserialize, Serialize};
 
 use super::bootstrap::{EMPTY_LOG_MARKER, RECORD as LEDGER};
+use super::lost_writes::LostWrites;
 use super::rejoin_age;
 use crate::membership::cluster_id::{PREDECESSORS, RECORD as CLUSTER};
 
@@ -88,7 +89,10 @@ impl Starting {
     ) -> Result<RaftId, DataDirError> {
         let found = self.survey(dir, id, ledger)?;
         let handed_over = HandedOver::load(dir)?.filter(|record| record.raft_id == id);
-        let detail = handed_over.map(|_| "its data has become a backup");
+        let lost_writes = LostWrites::load(dir)?.filter(|record| record.raft_id == id);
+        let detail = handed_over
+            .map(|_| "its data has become a backup")
+            .or_else(|| lost_writes.map(|_| "its data has writes that the cluster has lost"));
         let Some(detail) = detail.or_else(|| found.renewal(self.node_id)) else {
             return Ok(id);
         };

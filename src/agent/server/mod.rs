@@ -5,6 +5,7 @@ pub(crate) mod admission;
 pub(crate) mod autopilot;
 pub(crate) mod bootstrap;
 pub(crate) mod identity;
+pub(crate) mod lost_writes;
 pub mod recover;
 pub(crate) mod rejoin_age;
 pub(crate) mod removed;

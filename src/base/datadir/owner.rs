@@ -76,6 +76,11 @@ impl Found {
     }
 }
 
+/// The folder in the data directory that keeps the data of a retired raft id.
+pub fn former_folder(id: RaftId) -> String {
+    format!("former-{id}")
+}
+
 impl DataDir {
     pub fn raft_owner(&self, id: RaftId) -> Result<Option<Owner>, DataDirError> {
         let stored: Option<(RaftId, Owner)> = self.load(RECORD)?;
@@ -136,7 +141,7 @@ impl DataDir {
         match (self.location(), log) {
             (Some(dir), Log::Empty) => disk::remove_dir(&dir.join(RAFT), LOG)?,
             (Some(dir), Log::Used) => {
-                let (folder, owner) = (format!("former-{id}"), record(RECORD));
+                let (folder, owner) = (former_folder(id), record(RECORD));
                 let files = records.iter().map(|name| record(name));
                 for file in files.chain([RAFT_ID.to_owned()]) {
                     if let Some(bytes) = self.backend.read(&file)? {

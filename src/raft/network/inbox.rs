@@ -19,7 +19,7 @@ use super::super::disks::Disks;
 use super::super::error::HandleError;
 use super::super::machine::Machine;
 use super::super::snapshot::{self, SnapshotStore};
-use super::super::type_config::{LogId, Snapshot, SnapshotData, TypeConfig, Vote};
+use super::super::type_config::{LogId, Snapshot, SnapshotData, TypeConfig, Vote, index_and_term};
 use super::Connector;
 use super::assembly::{Assembly, Progress};
 use super::message::{AppendReply, Candidacy, Envelope, Piece, Reply, Request, decode, encode};
@@ -44,6 +44,8 @@ pub(crate) struct Inbox {
     votes_from: Instant,
     /// The newest leader whose message has arrived. Receivers wake only when the term changes.
     newest: watch::Sender<Option<Newest>>,
+    /// Whether a leader lacks an entry that this node has committed. It then follows none any more.
+    pub(crate) is_contradicted: watch::Sender<bool>,
 }
 
 /// A leader whose message has arrived, whether or not openraft has handled it.
@@ -68,6 +70,7 @@ impl Inbox {
             disks: Arc::clone(&connector.disks),
             snapshots: Arc::clone(&connector.snapshots),
             newest: watch::Sender::new(None),
+            is_contradicted: watch::Sender::new(false),
             votes_from,
             assembly: Arc::default(),
             last_contact: Mutex::new(None),
@@ -232,6 +235,8 @@ impl Inbox {
         if let Ok(mut assembly) = self.assembly.try_lock() {
             assembly.drop_idle(Instant::now());
         }
+        let ids = rpc.entries.iter().map(|entry| entry.log_id);
+        self.check_leader(rpc.vote, ids.chain(rpc.prev_log_id))?;
         self.record_newest(rpc.vote, lacks_quorum);
         let is_hung = self.disks.is_hung();
         if is_hung && (!rpc.entries.is_empty() || self.disks.is_saving_vote()) {
@@ -260,6 +265,27 @@ impl Inbox {
             }
         }
         Ok(Reply::Append(answer))
+    }
+
+    /// Fails if a leader with the entries `ids` cannot have this node's committed ones. Raft rules that
+    /// out unless a voter has forgotten entries, so openraft would overwrite them or panic.
+    fn check_leader(
+        &self,
+        vote: Vote,
+        mut ids: impl Iterator<Item = LogId>,
+    ) -> Result<(), HandleError> {
+        let committed = self.raft.data_metrics().borrow_watched().local_committed;
+        // A late message of a deposed leader may contradict what a later one has committed.
+        if committed.is_some_and(|own| ids.any(|theirs| exclude_each_other(own, theirs)))
+            && vote.leader_id.term >= self.raft.metrics().borrow_watched().current_term
+        {
+            self.is_contradicted.send_replace(true);
+        }
+        if *self.is_contradicted.borrow() {
+            let reason = "the leader lacks entries that this server has committed".to_owned();
+            return Err(HandleError::Stopped { reason });
+        }
+        Ok(())
     }
 
     /// Returns `Some` once openraft has accepted a heartbeat that is passed to it after `arrived`.
@@ -306,6 +332,7 @@ impl Inbox {
         let malformed = |reason| HandleError::Malformed { reason };
         let (assembly, snapshots) = (Arc::clone(&self.assembly), Arc::clone(&self.snapshots));
         let (transfer, now) = (piece.transfer.clone(), Instant::now());
+        self.check_leader(transfer.vote, transfer.last_log_id.into_iter())?;
         let adding = self
             .snapshots
             .work(move || lock(&assembly).add(&piece, now, || snapshots.spool()));
@@ -343,4 +370,11 @@ impl Inbox {
     fn heard_leader(&self) {
         *lock(&self.last_contact) = Some(Instant::now());
     }
+}
+
+/// Whether no log can have both entries, because the terms in a log never fall.
+fn exclude_each_other(one: LogId, other: LogId) -> bool {
+    let (index, term) = index_and_term(&one);
+    let (other_index, other_term) = index_and_term(&other);
+    (index <= other_index && term > other_term) || (index >= other_index && term < other_term)
 }
