@@ -10,7 +10,9 @@ use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, RaftId, Warning};
 use quorate_server::bucket::{Bucket, BucketError};
+use quorate_server::protocol::cluster_version::cluster_version;
 use quorate_server::serve::backups::Stores;
+use quorate_state::releases::V0_9;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -172,6 +174,9 @@ impl<'a> Observer<'a> {
             member,
             bootstrap_obstacle,
             manifest,
+            needs_signature: components
+                .raft()
+                .is_some_and(|raft| cluster_version(&raft.shared_state()) >= V0_9),
             answer,
             ..blank_with_empty_store(components, self.stores, own, peers)
         }
@@ -260,6 +265,7 @@ fn blank_with_empty_store(
         knew_of_backup: lock(&components.backups.finding).knows_of_backup(),
         bootstrap_obstacle: None,
         manifest: None,
+        needs_signature: false,
         answer: Answer::Pending,
         stored: None,
         cloud: None,

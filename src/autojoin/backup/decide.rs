@@ -207,13 +207,14 @@ impl Observed {
     fn as_member(&self, member: &Member, manifest: &Manifest) -> Step {
         let is_own = manifest.cluster == member.cluster;
         let is_listed = is_own && manifest.servers.iter().any(|listed| listed.is(&self.own));
+        let is_trusted = manifest.is_signed || !self.needs_signature || member.is_fenced;
         // The manifest forgets old predecessors, so a fence ends only once the manifest lists this server.
-        let is_replaced =
-            manifest.has_replaced(member.cluster, &self.own) || member.is_fenced && !is_listed;
+        let is_replaced = is_trusted && manifest.has_replaced(member.cluster, &self.own)
+            || member.is_fenced && !is_listed;
         if member.restores && member.is_fenced != is_replaced {
             return Ok(Stage::Fence(is_replaced));
         }
-        if manifest.awaits_survivor(member.cluster, &self.own) && member.restores {
+        if is_trusted && manifest.awaits_survivor(member.cluster, &self.own) && member.restores {
             return self.hand_over(member, manifest);
         }
         if is_own && !is_replaced {
@@ -284,6 +285,7 @@ impl Observed {
         let mut stops = manifest.stops.clone();
         stops.retain(|stop| servers.iter().any(|server| server.raft_id == stop.server));
         Manifest {
+            is_signed: true,
             phase: Phase::Serving,
             servers,
             stops,
@@ -608,6 +610,7 @@ impl Observed {
             committed: next.backup.map_or_default(Backup::committed),
             ends_lineage: manifest.ends_lineage() || self.has_other_sources(manifest),
         };
+        next.is_signed = true;
         next.servers = survivors;
         next.has_old_machines = false;
         next.sources.clone_from(&self.sources);

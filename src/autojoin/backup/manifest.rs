@@ -27,6 +27,10 @@ pub struct Manifest {
     /// The number in the record's name, or 0 if the store has no record yet.
     #[serde(skip)]
     pub number: u64,
+    /// Whether a holder of the backups' key vouches for this record. A server begins to vouch only as
+    /// the leader or after a challenge, so its other changes cannot make a forged record count.
+    #[serde(skip)]
+    pub is_signed: bool,
     #[serde(with = "as_text")]
     pub cluster: ClusterId,
     pub phase: Phase,
@@ -133,6 +137,7 @@ impl Manifest {
     pub const fn new(cluster: ClusterId) -> Self {
         Self {
             number: 0,
+            is_signed: false,
             cluster,
             phase: Phase::Serving,
             servers: Vec::new(),
@@ -209,6 +214,24 @@ impl Manifest {
         }
         let mut earlier = self.predecessors.iter();
         earlier.any(|old| old.cluster == cluster && (old.was_challenged || has_moved))
+    }
+
+    /// All that [`Self::has_replaced`] and [`Self::awaits_survivor`] depend on. The signature covers
+    /// this, so its form never changes.
+    pub fn verdicts(&self) -> impl Serialize {
+        let challenged = self.predecessors.iter().filter(|old| old.was_challenged);
+        let challenged: Vec<_> = challenged.map(|old| old.cluster.to_string()).collect();
+        let ids = |servers: &[Server]| -> Vec<_> {
+            let id = |server: &Server| (server.raft_id.to_string(), server.machine.clone());
+            servers.iter().map(id).collect()
+        };
+        (
+            self.cluster.to_string(),
+            self.is_lost(),
+            challenged,
+            ids(&self.servers),
+            ids(&self.moved_from),
+        )
     }
 
     /// Whether this proposal has won the claim, while its predecessor still counted as lost.
@@ -354,8 +377,11 @@ impl Manifest {
             .retain(|old| old.cluster != claim.successor);
         self.predecessors.truncate(PREDECESSORS_MAX);
         self.rivals.remove(&claim.successor);
+        // A claim is not signed, so it must not be what stops a server whose disk has moved back.
+        self.moved_from.retain(|old| !self.servers.contains(old));
         let mut next = Self {
             number: self.number,
+            is_signed: self.is_signed,
             servers: claim.servers,
             sources: self.sources,
             addresses: self.addresses,

@@ -74,6 +74,7 @@ fn lost() -> Phase {
 fn serving() -> Manifest {
     Manifest {
         number: 5,
+        is_signed: true,
         servers: servers("a", &[1, 2, 3]),
         sources: vec!["provider=aws".to_owned()],
         addresses: Some(vec!["10.0.0.1".to_owned()]),
@@ -116,6 +117,7 @@ fn observed(mut present: Vec<Server>, member: Option<Member>, manifest: Manifest
         knew_of_backup: true,
         bootstrap_obstacle: None,
         manifest: Some(manifest),
+        needs_signature: true,
         answer: Answer::Pending,
         stored: Some(Stored {
             backups: [40, 50].map(|index| backup(OWN, index).name).into(),
@@ -217,6 +219,28 @@ fn cluster_that_was_declared_lost_stops_serving() {
         ..serving()
     };
     assert_eq!(decide(&leading(LEADER, manifest)), Stage::Fence(true));
+}
+
+#[test]
+fn unsigned_manifest_stops_only_a_cluster_that_may_have_servers_of_0_8() {
+    let forged = Manifest {
+        is_signed: false,
+        phase: lost(),
+        ..serving()
+    };
+    let mut observed = leading(LEADER, forged.clone());
+    assert_eq!(written(&observed), serving());
+    observed.needs_signature = false;
+    assert_eq!(decide(&observed), Stage::Fence(true));
+
+    // The leader's entry as a rival must not vouch for the rest of the record.
+    let replaced = Manifest {
+        cluster: OTHER,
+        predecessors: vec![predecessor(OWN, true, None)],
+        ..forged
+    };
+    let answered = written(&leading(LEADER, replaced));
+    assert_eq!((answered.is_signed, answered.rivals), (false, [OWN].into()));
 }
 
 #[test]

@@ -132,7 +132,8 @@ pub(super) async fn upload(
         position: Position::at(index),
         ..Label::default()
     };
-    let (bucket, progress) = (bucket.below(datacenter), &mut progress(out));
+    let bucket = bucket.below(datacenter).signing_with(keys.clone());
+    let progress = &mut progress(out);
     match bucket
         .add_snapshot(cluster, snapshot, label, keys, progress)
         .await

@@ -18,6 +18,7 @@ use quorate_autojoin::backup::Position;
 use quorate_base::tls::ClusterSecret;
 use quorate_gossip::Key;
 use ring::hkdf::{HKDF_SHA256, Salt};
+use ring::hmac;
 use serde::{Deserialize, Serialize};
 
 pub const MAGIC: &[u8] = b"QRBACKUP1\n";
@@ -97,6 +98,18 @@ impl Keys {
         HEXLOWER.encode(&derive(&self.first, digest, "fingerprint"))
     }
 
+    /// Authenticates a record.
+    pub(super) fn sign(&self, record: &[u8]) -> String {
+        HEXLOWER.encode(hmac::sign(&signing_key(&self.first), record).as_ref())
+    }
+
+    /// Whether one of these secrets has signed `record`.
+    pub(super) fn verify(&self, record: &[u8], signature: &str) -> bool {
+        let signature = HEXLOWER.decode(signature.as_bytes()).unwrap_or_default();
+        let mut all = std::iter::once(&self.first).chain(&self.others);
+        all.any(|secret| hmac::verify(&signing_key(secret), record, &signature).is_ok())
+    }
+
     /// A header for a new backup.
     pub(crate) fn header(&self, name: String, label: Label) -> Header {
         let salt = HEXLOWER.encode(&rand::random::<[u8; 32]>());
@@ -160,6 +173,10 @@ impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Keys(hidden)")
     }
+}
+
+fn signing_key(secret: &[u8]) -> hmac::Key {
+    hmac::Key::new(hmac::HMAC_SHA256, &derive(secret, b"", "records"))
 }
 
 fn key_id(secret: &[u8]) -> String {

@@ -34,6 +34,12 @@ enum Record {
         /// The place for which the record was written. Version 0.7 records none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         place: Option<String>,
+        /// Tells apart two stores that have a bucket of the same name. Version 0.8 records none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        endpoint: Option<String>,
+        /// See [`Bucket::signed_bytes`]. Version 0.8 records none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        signature: Option<String>,
     },
 }
 
@@ -110,12 +116,25 @@ impl Bucket {
         let Record::First {
             mut manifest,
             place,
+            endpoint,
+            signature,
         } = read?.ok_or_else(unlisted)?;
         manifest.number = number;
-        if place.is_some_and(|place| place != self.location.place()) {
+        if let Some((keys, signature)) = self.keys.as_ref().zip(signature) {
+            manifest.is_signed = keys.verify(&self.signed_bytes(number, &manifest), &signature);
+        }
+        if place.is_some_and(|place| place != self.location.place())
+            || endpoint.is_some() && endpoint != self.location.endpoint
+        {
             manifest.forget_verdicts();
         }
         Ok(Some(manifest))
+    }
+
+    /// What a signature covers, so that it counts neither in another store nor under another number.
+    fn signed_bytes(&self, number: u64, manifest: &Manifest) -> Vec<u8> {
+        let (place, endpoint) = (self.location.place(), &self.location.endpoint);
+        serde_json::to_vec(&(place, endpoint, number, manifest.verdicts())).unwrap_or_default()
     }
 
     async fn import_manifest(&self) -> Result<Option<Manifest>, BucketError> {
@@ -191,7 +210,10 @@ impl Bucket {
         let list = (next.leader.is_some() && next.phase == Phase::Serving && !is_listed)
             .then(|| (next.cluster, next.servers.clone()));
         let number = next.number + 1;
+        let keys = self.keys.as_ref().filter(|_| next.is_signed);
         let record = Record::First {
+            signature: keys.map(|keys| keys.sign(&self.signed_bytes(number, &next))),
+            endpoint: self.location.endpoint.clone(),
             manifest: next,
             place: Some(self.location.place()),
         };

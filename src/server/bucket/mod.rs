@@ -70,6 +70,8 @@ pub struct Bucket {
     store: Arc<dyn ObjectStore>,
     root: Path,
     pub location: Location,
+    /// Without them, no manifest is signed or counts as signed.
+    keys: Option<Keys>,
 }
 
 impl Bucket {
@@ -104,7 +106,15 @@ impl Bucket {
             store,
             root,
             location,
+            keys: None,
         })
+    }
+
+    /// Signs and verifies the manifest with these keys.
+    #[must_use]
+    pub fn signing_with(self, keys: Keys) -> Self {
+        let keys = Some(keys);
+        Self { keys, ..self }
     }
 
     /// The place below this one, such as that of a datacenter.
@@ -113,6 +123,7 @@ impl Bucket {
             store: Arc::clone(&self.store),
             root: self.path(name),
             location: self.location.below(name),
+            keys: self.keys.clone(),
         }
     }
 

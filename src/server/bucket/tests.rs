@@ -287,6 +287,39 @@ async fn manifest_with_stops_and_addresses_is_written_as_it_was_read() {
 }
 
 #[tokio::test]
+async fn signature_of_a_manifest_counts_only_with_its_key_content_number_and_store() {
+    let url = |host| format!("s3://backups?region=eu-west-1&endpoint=http://{host}");
+    let (fake, bucket) = Fake::open(&url("drill.example")).await;
+    let mut manifest = Manifest::new(CLUSTER);
+    manifest.is_signed = true;
+    manifest.moved_from.push(Server {
+        raft_id: RaftId::new(1),
+        name: "s1".to_owned(),
+        machine: None,
+    });
+    let signing = bucket.signing_with(key(1));
+    signing.propose_manifest(None, manifest).await.unwrap();
+    let path = |number: u64| format!("dc1/head/{number:020}.json");
+    let stored = String::from_utf8(fake.0.lock().unwrap().0[&path(1)].clone()).unwrap();
+    let pinned = "40a0f091fed3e279e559a9b30e142f73c70587565fb345dc9cae5c8df00e94dc";
+    assert!(stored.contains(pinned), "{stored}");
+
+    let read = async |host, secret, number, text: &str| {
+        let (fake, bucket) = Fake::open(&url(host)).await;
+        fake.0.lock().unwrap().0.insert(path(number), text.into());
+        let manifest = bucket.signing_with(key(secret)).manifest().await;
+        let manifest = manifest.unwrap().unwrap();
+        (manifest.is_signed, manifest.moved_from.len())
+    };
+    let changed = stored.replace("000000000001", "000000000009");
+    assert_eq!(read("drill.example", 1, 1, &stored).await, (true, 1));
+    assert_eq!(read("drill.example", 2, 1, &stored).await, (false, 1));
+    assert_eq!(read("drill.example", 1, 2, &stored).await, (false, 1));
+    assert_eq!(read("drill.example", 1, 1, &changed).await, (false, 1));
+    assert_eq!(read("store.example", 1, 1, &stored).await, (false, 0));
+}
+
+#[tokio::test]
 async fn manifest_follows_the_servers_although_the_store_refuses_overwrites() {
     let refusals: [Tamper; 3] = [
         |request, reply| refuse_change(request, reply, 403, "RetentionPolicyNotMet"),

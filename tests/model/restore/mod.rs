@@ -2,6 +2,7 @@
 
 #[path = "../../../src/autojoin/backup/decide.rs"]
 mod decide;
+#[expect(dead_code, reason = "the model signs nothing")]
 #[path = "../../../src/autojoin/backup/manifest.rs"]
 mod manifest;
 mod nights;
@@ -108,6 +109,7 @@ fn member(role: Role, own: &Server, position: Position) -> Member {
 fn first_manifest() -> Manifest {
     Manifest {
         number: 1,
+        is_signed: true,
         servers: vec![server(0, 0)],
         leader: Some(0),
         addresses: Some(vec![PRODUCTION.to_owned()]),
@@ -130,6 +132,7 @@ fn observed(own: Server, manifest: Manifest, newest: Option<Backup>) -> Observed
         knew_of_backup: false,
         bootstrap_obstacle: None,
         manifest: Some(manifest),
+        needs_signature: true,
         answer: Answer::Pending,
         stored: Some(Stored {
             backups,

@@ -81,7 +81,8 @@ impl Stores {
     }
 
     pub async fn open(&self, location: &Location) -> Result<Bucket, BucketError> {
-        Bucket::open_datacenter(location, &self.datacenter, &self.io, &self.queries).await
+        let bucket = Bucket::open_datacenter(location, &self.datacenter, &self.io, &self.queries);
+        Ok(bucket.await?.signing_with(self.keys()))
     }
 
     /// This datacenter's part of the first place, which has the manifest.

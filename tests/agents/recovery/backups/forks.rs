@@ -223,3 +223,35 @@ async fn drill_in_a_copy_of_the_store_neither_hides_later_backups_nor_stops_prod
     .await;
     production.write("k", "3").await;
 }
+
+#[tokio::test]
+async fn manifest_that_was_written_without_the_key_stops_no_cluster() {
+    let site = Site::new();
+    let production = site.server(1);
+    back_up(&production, "k", "1").await;
+    eventually("all servers are known to sign", || async {
+        (production.stat("quorate", "cluster_version").await != "0.8").then_some(())
+    })
+    .await;
+    let head = site.world.path("store/dc1/head");
+    let path = |number: u64| head.join(format!("{number:020}.json"));
+    let last = eventually("the leader has written a manifest", || async {
+        (1..100).rfind(|number| path(*number).exists())
+    })
+    .await;
+    let mut record: Value = serde_json::from_slice(&std::fs::read(path(last)).unwrap()).unwrap();
+    record["phase"] = serde_json::json!({"lost": {
+        "declared_by": record["servers"][0],
+        "committed": {"term": 1, "index": 1, "keys_index": 1},
+    }});
+    site.world.write("edited", &record.to_string());
+    std::fs::rename(site.world.path("edited"), path(last + 1)).unwrap();
+
+    eventually("the leader has corrected it", || async {
+        let next = std::fs::read_to_string(path(last + 2)).ok()?;
+        next.contains("\"serving\"").then_some(())
+    })
+    .await;
+    production.write("k", "2").await;
+    assert!(!production.log_text().contains("no longer serving"));
+}
