@@ -14,7 +14,7 @@ use super::{Failure, World};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Services {
-    Register(Register),
+    Register(Box<Register>),
     Deregister(Deregister),
 }
 
@@ -27,7 +27,7 @@ pub(super) enum Services {
 pub(super) struct Register {
     /// Configuration files or directories with `service` blocks, instead of the flags
     #[arg(value_name = "FILE",
-        conflicts_with_all = ["id", "address", "port", "socket", "kind", "tag", "meta", "tagged_address"])]
+        conflicts_with_all = ["id", "address", "port", "ports", "socket", "kind", "tag", "meta", "tagged_address"])]
     files: Vec<PathBuf>,
 
     /// Name of the service
@@ -45,6 +45,10 @@ pub(super) struct Register {
     /// Port of the service
     #[arg(long)]
     port: Option<u16>,
+
+    /// Named ports, such as web:80,grpc:9090, instead of -port; the first is the default
+    #[arg(long, value_name = "NAME:PORT,...", value_parser = named_ports, conflicts_with = "port")]
+    ports: Option<Value>,
 
     /// Unix socket of the service, instead of address and port
     #[arg(long, value_name = "PATH")]
@@ -104,12 +108,19 @@ impl Services {
 impl Register {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let from_flags = self.name.filter(|name| !name.is_empty()).map(|name| {
-            json!({
+            let mut service = json!({
                 "Name": name, "ID": self.id, "Kind": self.kind, "Tags": self.tag,
                 "Address": self.address, "Port": self.port, "SocketPath": self.socket,
                 "Meta": BTreeMap::from_iter(self.meta),
                 "TaggedAddresses": BTreeMap::from_iter(self.tagged_address),
-            })
+            });
+            // Agents of 0.8 refuse even an empty list.
+            if let Value::Object(fields) = &mut service
+                && let Some(ports) = self.ports
+            {
+                fields.insert("Ports".to_owned(), ports);
+            }
+            service
         });
         let services = definitions(from_flags, "-name", &self.files)?;
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
@@ -204,6 +215,16 @@ fn host(text: &str) -> Result<String, &'static str> {
 fn pair(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
+}
+
+fn named_ports(text: &str) -> Result<Value, &'static str> {
+    const FORM: &str = "expected NAME:PORT, or several separated by commas";
+    let ports = text.split(',').enumerate().map(|(index, entry)| {
+        let (name, port) = entry.split_once(':').ok_or(FORM)?;
+        let port: u16 = port.parse().map_err(|_no_port| FORM)?;
+        Ok(json!({"Name": name, "Port": port, "Default": index == 0}))
+    });
+    ports.collect()
 }
 
 fn tagged_address(text: &str) -> Result<(String, Value), &'static str> {

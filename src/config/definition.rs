@@ -7,7 +7,7 @@ use super::syntax::{Entry, Tree};
 
 /// Configuration keys that always hold a list of blocks. A single block under such a key becomes a
 /// list with one element.
-const LISTS: [&str; 4] = ["checks", "paths", "services", "upstreams"];
+const LISTS: [&str; 5] = ["checks", "paths", "ports", "services", "upstreams"];
 
 /// Converts a parsed block to a `figment` value, dropping `null` entries. Nested blocks with the
 /// same name are merged. If the name is in `LISTS`, they are collected in a list instead.
@@ -45,7 +45,8 @@ fn block(entries: Vec<Entry>) -> Dict {
         } else {
             key
         };
-        let found = match (LISTS.contains(&key.as_str()), value(tree)) {
+        let is_list = LISTS.iter().any(|list| list.eq_ignore_ascii_case(&key));
+        let found = match (is_list, value(tree)) {
             (true, one @ Value::Dict(..)) => Value::from(vec![one]),
             // HCL-to-JSON converters write a block as `[{...}]`. Unwrap it.
             (false, Value::Array(_, mut one)) if matches!(one[..], [Value::Dict(..)]) => {

@@ -53,7 +53,10 @@ impl Responder {
     async fn authority(&self, question: &Question<'_>) -> Records {
         let lookup = query::instances(SERVERS.to_owned()).without_outputs();
         let answer = self.find(lookup).await.ok();
-        let servers: Vec<_> = answer.iter().flat_map(|it| self.served(it)).collect();
+        let servers: Vec<_> = answer
+            .iter()
+            .flat_map(|found| self.served(found, None))
+            .collect();
         let ttl = seconds(self.settings.node_ttl);
         let mut records = records::name_servers(&servers, &Question { ttl, ..*question });
         if question.kind == RecordType::SOA {
@@ -148,14 +151,16 @@ impl Responder {
                 }
                 _ => Err(ResponseCode::NXDomain),
             },
-            Target::Service { name, tag } => {
+            Target::Service { name, tag, port } => {
+                let port = port.as_deref();
+                let question = &Question { port, ..*question };
                 let lookup = query::instances(name.clone()).without_outputs();
                 let lookup = lookup.with(Criteria {
                     tags: tag.iter().cloned().collect(),
                     ..Criteria::default()
                 });
                 let answer = self.find_in(reader, lookup).await?;
-                let served = self.served(&answer);
+                let served = self.served(&answer, port);
                 let ttl = records::ttl(&self.settings.service_ttl, name);
                 let Some(preference) = &self.backend.preference else {
                     return self.of_instances(served, ttl, question);
@@ -227,24 +232,31 @@ impl Responder {
         Ok(records::of_service(instances, &question))
     }
 
-    /// Selects the service instances for a DNS response: those that are healthy.
+    /// Selects the service instances for a DNS response: those that are healthy and have the port.
     /// Draws them one by one in random order, because a response often has room for only three.
     fn served<'a>(
         &self,
         answer: &'a ReadResult<Vec<Instance>>,
+        port: Option<&'a str>,
     ) -> impl Iterator<Item = &'a Instance> {
         let mut left: Vec<&Instance> = answer.value().into_iter().flatten().collect();
         let only_passing = self.settings.only_passing;
-        let is_served = move |health| records::is_served(health, only_passing);
+        let is_served = move |instance: &Instance, health| {
+            records::is_served(health, only_passing)
+                && instance.service.service.port_named(port).is_some()
+        };
         // A machine that is about to end is better than no answer.
-        let health = if left.iter().any(|instance| is_served(instance.health())) {
+        let health = if left
+            .iter()
+            .any(|instance| is_served(instance, instance.health()))
+        {
             Instance::health
         } else {
             records::health_without_drain
         };
         (0..left.len())
             .map(move |_| left.swap_remove(rand::random_range(..left.len())))
-            .filter(move |instance| is_served(health(instance)))
+            .filter(move |instance| is_served(instance, health(instance)))
     }
 
     const fn consistency(&self) -> Consistency {
@@ -330,6 +342,7 @@ impl Responder {
                 } else {
                     RecordType::ANY
                 },
+                port: None,
                 ttl: 0,
                 adds_metadata: false,
                 max_answers: HOSTS_MAX,

@@ -28,6 +28,8 @@ pub(super) struct Question<'a> {
     pub(super) name: &'a Name,
     /// The requested record type.
     pub(super) kind: RecordType,
+    /// The name of the port that SRV records show, instead of the default port.
+    pub(super) port: Option<&'a str>,
     /// The TTL of the records, in seconds.
     pub(super) ttl: u32,
     /// Maximum number of answer records to build.
@@ -204,7 +206,10 @@ fn targets<'a>(instances: impl Iterator<Item = &'a Instance>, question: &Questio
     for instance in instances {
         let service = &instance.service.service;
         let node = instance.node.info.name.as_str();
-        if !seen.insert((node, service.address.as_str(), service.port)) {
+        let Some(port) = service.port_named(question.port) else {
+            continue;
+        };
+        if !seen.insert((node, service.address.as_str(), port)) {
             continue;
         }
         let (target, address) = match Endpoint::of(instance, question) {
@@ -217,7 +222,7 @@ fn targets<'a>(instances: impl Iterator<Item = &'a Instance>, question: &Questio
             }
         };
         let Some(target) = target else { continue };
-        let data = SRV::new(1, weight(instance), service.port, target.clone());
+        let data = SRV::new(1, weight(instance), port, target.clone());
         let name = question.name.clone();
         let record = Record::from_rdata(name, question.ttl, RData::SRV(data));
         records.answers.push(record);

@@ -90,6 +90,7 @@ impl Responder {
                     zone,
                     name: &query.name,
                     kind: query.query_type,
+                    port: None,
                     ttl: 0,
                     adds_metadata: self.settings.enable_additional_node_meta_txt,
                     // Build one extra record. If the encoder gets more records than the limit

@@ -21,6 +21,8 @@ pub(super) enum Target {
         name: String,
         /// Only instances with this tag.
         tag: Option<String>,
+        /// Only instances that have a port with this name. SRV records then show that port.
+        port: Option<String>,
     },
     /// The instances that the prepared query with this name or id finds.
     Query(String),
@@ -36,10 +38,15 @@ pub(super) fn read(labels: &[String], is_srv: bool) -> (Target, Option<&str>) {
     let is_kind = |label: &str| KINDS.contains(&label);
     // RFC 2782 style SRV queries may omit the `service` label, as in `_web._tcp.consul`.
     let is_bare = |label: &str| is_srv && label.starts_with('_');
-    let at = labels
-        .iter()
-        .rposition(|label| is_kind(label) || is_bare(label));
-    let Some((at, kind)) = at.and_then(|at| Some((at, labels.get(at)?.as_str()))) else {
+    // A port may be named like a kind, as in `web.service.query.port.consul`.
+    let port_name_at = labels
+        .array_windows()
+        .rposition(|[before, _, after]| before == "service" && after == "port")
+        .map(|before| before + 1);
+    let mut numbered = labels.iter().map(String::as_str).enumerate();
+    let Some((at, kind)) = numbered
+        .rfind(|(at, label)| Some(*at) != port_name_at && (is_kind(label) || is_bare(label)))
+    else {
         return (Target::Nothing, None);
     };
     let (kind, end) = if is_kind(kind) {
@@ -48,7 +55,11 @@ pub(super) fn read(labels: &[String], is_srv: bool) -> (Target, Option<&str>) {
         ("service", at + 1)
     };
     let parts = labels.get(..end).unwrap_or_default();
-    let datacenter = match labels.get(at + 1..).unwrap_or_default() {
+    let (port, place) = match labels.get(at + 1..).unwrap_or_default() {
+        [name, word, place @ ..] if kind == "service" && word == "port" => (Some(name), place),
+        place => (None, place),
+    };
+    let datacenter = match place {
         _ if kind == "addr" => return (address(parts), None),
         [] => None,
         [name] => Some(name.as_str()),
@@ -56,7 +67,7 @@ pub(super) fn read(labels: &[String], is_srv: bool) -> (Target, Option<&str>) {
         _ => return (Target::Nothing, None),
     };
     let target = match kind {
-        "service" => service(parts),
+        "service" => service(parts, port.cloned()),
         "query" => query(parts),
         "node" if !parts.is_empty() => Target::Node(parts.join(".")),
         _ => Target::Nothing,
@@ -64,7 +75,7 @@ pub(super) fn read(labels: &[String], is_srv: bool) -> (Target, Option<&str>) {
     (target, datacenter)
 }
 
-fn service(parts: &[String]) -> Target {
+fn service(parts: &[String], port: Option<String>) -> Target {
     if let [name, tag] = parts
         && let (Some(name), Some(tag)) = (name.strip_prefix('_'), tag.strip_prefix('_'))
     {
@@ -74,6 +85,7 @@ fn service(parts: &[String]) -> Target {
         return Target::Service {
             name: name.to_owned(),
             tag: tag.map(ToOwned::to_owned),
+            port,
         };
     }
     match parts {
@@ -81,6 +93,7 @@ fn service(parts: &[String]) -> Target {
         [tag @ .., name] => Target::Service {
             name: name.clone(),
             tag: Some(tag.join(".")).filter(|tag| !tag.is_empty()),
+            port,
         },
     }
 }
@@ -133,7 +146,25 @@ mod tests {
         Target::Service {
             name: name.to_owned(),
             tag: tag.map(ToOwned::to_owned),
+            port: None,
         }
+    }
+
+    #[test]
+    fn port_follows_the_service_and_may_be_named_like_a_kind() {
+        for port in ["http", "query", "service", "port"] {
+            for place in ["", ".dc1", ".dc1.dc"] {
+                let expected = Target::Service {
+                    name: "web".to_owned(),
+                    tag: Some("v1".to_owned()),
+                    port: Some(port.to_owned()),
+                };
+                let name = format!("v1.web.service.{port}.port{place}");
+                assert_eq!(read(&name, true), expected, "{name}");
+            }
+        }
+        assert_eq!(read("port.service", true), service("port", None));
+        assert_eq!(read("n1.node.http.port", true), Target::Nothing);
     }
 
     #[test]

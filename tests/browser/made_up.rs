@@ -115,7 +115,7 @@ pub(crate) fn cluster(asked: &Asked, word: &str) -> Option<Made> {
         "Node": word, "CheckID": word, "Name": word, "Status": "critical", "Notes": word,
         "Output": word, "ServiceID": word, "ServiceName": word,
     });
-    let service = json!({"ID": word, "Service": word, "Address": word, "Port": 80, "Tags": [word], "Meta": {word: word}});
+    let service = json!({"ID": word, "Service": word, "Address": word, "Port": 80, "Ports": [{"Name": word, "Port": 80}], "Tags": [word], "Meta": {word: word}});
     let node = json!({"Node": word, "Address": word, "Meta": {word: word}, "TaggedAddresses": {word: word}, "Services": [service], "Checks": [check]});
     let own = member(1, word, 1, true);
     Some(Made::new(&match asked.path.as_str() {

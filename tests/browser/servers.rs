@@ -121,7 +121,8 @@ async fn first_page_shows_the_cluster_and_a_service_its_failing_instance_first()
     ] {
         let body = json!({
             "Node": node, "Address": "192.0.2.1", "NodeMeta": {"quorate-zone": zone},
-            "Service": {"ID": format!("web-{node}"), "Service": "web"},
+            "Service": {"ID": format!("web-{node}"), "Service": "web",
+                "Ports": [{"Name": "http", "Port": 80, "Default": true}]},
             "Check": {"Name": "disk", "Status": status},
         });
         let body = body.to_string();
@@ -145,6 +146,7 @@ async fn first_page_shows_the_cluster_and_a_service_its_failing_instance_first()
         .await;
     tab.open(&agent.page("dc1/services/web")).await;
     tab.shows("2 of 3 instances passing").await;
+    tab.shows("http:80").await;
     let first = "document.querySelector('[aria-label=Instances] tbody th').innerText";
     assert_eq!(tab.run(first).await, "web-c");
     tab.keep_screenshot("failing-instance").await;

@@ -238,6 +238,17 @@ async fn new_client_enrols_and_works_with_released_servers() {
     let holder = lock(&client, "held").await;
     use_sessions_and_services(&client, &holder).await;
     secured::use_acls(&client).await;
+
+    // The released servers keep named ports, and serve the default one.
+    let ports = json!([
+        {"Name": "grpc", "Port": 81, "Default": false},
+        {"Name": "http", "Port": 80, "Default": true},
+    ]);
+    let service = json!({"Name": "several", "Ports": ports});
+    put(&client, "/v1/agent/service/register", &service).await;
+    let path = "/v1/health/service/several";
+    assert_eq!(client.get_json(path).await[0]["Service"]["Ports"], ports);
+    assert_eq!(servers[0].get_json(path).await[0]["Service"]["Port"], 80);
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_base::types::{Locality, ServiceAddress, Weights};
+use quorate_base::types::{Locality, ServiceAddress, ServicePort, Weights};
 use quorate_state::{CatalogNode, CheckEntry, Instance, ServiceEntry, SessionEntry};
 
 use super::matching::{
@@ -64,6 +64,7 @@ fields! {
         "TaggedAddresses" => addresses(it.service.tagged_addresses),
         "Meta" => text_map(it.service.meta),
         "Port" => number(it.service.port.into()),
+        "Ports" => ports(it.service.ports()),
         "SocketPath" => text(it.service.socket_path),
         "Weights" => weights(it.service.weights),
         "EnableTagOverride" => boolean(it.service.enable_tag_override),
@@ -117,6 +118,7 @@ fields! {
         "ServiceWeights" => weights(it.service.service.weights),
         "ServiceMeta" => text_map(it.service.service.meta),
         "ServicePort" => number(it.service.service.port.into()),
+        "ServicePorts" => ports(it.service.service.ports()),
         "ServiceSocketPath" => text(it.service.service.socket_path),
         "ServiceEnableTagOverride" => boolean(it.service.service.enable_tag_override),
         "ServiceProxy" => proxy(it.service.service.proxy),
@@ -155,6 +157,12 @@ fields! {
         "Port" => number(it.port.into()),
     }
 
+    fn port(it: ServicePort) {
+        "Name" => text(it.name),
+        "Port" => number(it.port.into()),
+        "Default" => boolean(it.default),
+    }
+
     fn weights(it: Weights) {
         "Passing" => number(it.passing.into()),
         "Warning" => number(it.warning.into()),
@@ -167,6 +175,10 @@ fn checks(it: Condition) -> Compiled<[CheckEntry]> {
 
 fn check_ids(it: Condition) -> Compiled<[String]> {
     list(it, check_id)
+}
+
+fn ports(condition: Condition) -> Compiled<[ServicePort]> {
+    list(condition, port)
 }
 
 fn addresses(it: Condition) -> Compiled<BTreeMap<String, ServiceAddress>> {

@@ -7,6 +7,7 @@
 
 mod check;
 mod persisted;
+mod ports;
 mod probe;
 mod service;
 #[cfg(test)]
@@ -15,6 +16,7 @@ mod watch;
 
 pub use check::{CheckDefinition, RunLimits};
 pub use persisted::{StoredCheck, encode_check, encode_service, read_check, read_service};
+pub use ports::read_ports;
 pub use probe::{HttpProbe, Probe, ProbeTls};
 pub use service::ServiceDefinition;
 pub use watch::{Handler, Question, Seen, WatchDefinition, Watched};

@@ -32,7 +32,11 @@ pub fn encode_service(service: &Service) -> Value {
     });
     let locality = service.locality.as_ref();
     let locality = locality.map(|place| json!({"Region": place.region, "Zone": place.zone}));
-    json!({
+    // Consul has the ports beside `Connect`, and leaves an empty list out.
+    let mut connect: Map<String, Value> =
+        serde_json::from_str(&service.connect).unwrap_or_default();
+    let ports = connect.remove_entry("Ports");
+    let mut file = json!({
         "Token": "",
         "Service": {
             "Kind": service.kind,
@@ -51,10 +55,14 @@ pub fn encode_service(service: &Service) -> Value {
             "EnableTagOverride": service.enable_tag_override,
             "Locality": locality,
             "Proxy": object(&service.proxy),
-            "Connect": object(&service.connect),
+            "Connect": connect,
         },
         "Source": "remote",
-    })
+    });
+    if let Some(Value::Object(fields)) = file.get_mut("Service") {
+        fields.extend(ports);
+    }
+    file
 }
 
 /// Reads the content of a service's file.

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde_json::Value;
 
 use super::check::Fields;
-use super::{CheckDefinition, DefinitionError, reject_unknown_fields};
+use super::{CheckDefinition, DefinitionError, read_ports, reject_unknown_fields};
 use crate::types::{Locality, Loose, LooseError, Service, ServiceAddress, Weights};
 
 /// Maximum number of metadata entries of a service, as in Consul.
@@ -97,6 +97,7 @@ pub(super) fn read(
     // The module `services` reads the token itself. `Namespace` and `Partition` are
     // deliberately left unread, so that they are rejected as unknown fields.
     drop(from.take("Token"));
+    read_ports(from, &mut service)?;
     add_tagged_addresses(&mut service);
     Ok((service, wants_sidecar))
 }

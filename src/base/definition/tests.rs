@@ -198,9 +198,60 @@ fn every_check_kind_round_trips() {
 }
 
 #[test]
+fn named_ports_are_stored_in_fields_that_every_release_has() {
+    let ports =
+        json!([{"name": "grpc", "port": 81}, {"name": "http", "port": 80, "default": true}]);
+    let body = json!({"name": "web", "address": "10.0.0.1", "ports": ports});
+    let service = service(body).unwrap().service;
+    assert_eq!(service.port, 80);
+    assert_eq!(service.tagged_addresses["lan_ipv4"].port, 80);
+    assert_eq!(
+        serde_json::from_str::<Value>(&service.connect).unwrap(),
+        json!({"Ports": [
+            {"Name": "grpc", "Port": 81, "Default": false},
+            {"Name": "http", "Port": 80, "Default": true},
+        ]})
+    );
+}
+
+#[test]
+fn invalid_ports_are_refused() {
+    let http = json!({"Name": "http", "Port": 80, "Default": true});
+    for (second, single_port, expected) in [
+        (json!({"Port": 81}), 0, "needs a name"),
+        (json!({"Name": "grpc"}), 0, "needs a port"),
+        (json!({"Name": "grpc", "Port": 65_536}), 0, "Ports.Port"),
+        (json!({"Name": "HTTP", "Port": 81}), 0, "occurs twice"),
+        (
+            json!({"Name": "b", "Port": 81, "Default": true}),
+            0,
+            "exactly one",
+        ),
+        (
+            json!({"Name": "b", "Port": 81, "Kind": "udp"}),
+            0,
+            "unknown field",
+        ),
+        (
+            json!({"Name": "b", "Port": 81}),
+            81,
+            "remove the service's Port",
+        ),
+    ] {
+        let body = json!({"Name": "web", "Port": single_port, "Ports": [http, second]});
+        let error = service(body).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+    let without_default = json!({"Name": "web", "Ports": [{"Name": "http", "Port": 80}]});
+    let error = service(without_default).unwrap_err().to_string();
+    assert!(error.contains("exactly one"), "{error}");
+}
+
+#[test]
 fn service_round_trips() {
     let body = json!({
         "Name": "web", "ID": "web-1", "Port": 80, "Address": "::1", "Meta": {"a": "b"},
+        "Ports": [{"Name": "http", "Port": 80, "Default": true}, {"Name": "grpc", "Port": 81}],
         "Tags": ["x"], "Weights": {"Passing": 5, "Warning": 0}, "Connect": {"Native": true},
         "Locality": {"Region": "eu", "Zone": "a"}, "TaggedAddresses": {"lan": {"Address": "h"}},
     });

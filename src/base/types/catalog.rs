@@ -9,6 +9,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
 
 /// The id of the check that marks a node as being in maintenance, and how that of a service begins.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
@@ -42,7 +43,7 @@ pub struct Service {
     pub tags: Vec<String>,
     /// The address of the instance. If it is empty, the node's address applies.
     pub address: String,
-    /// Port, 0 if it has none.
+    /// The port, or the default one of [several](Self::ports); 0 if it has none.
     pub port: u16,
     /// The path of the unix socket that the instance listens on, if any.
     pub socket_path: String,
@@ -57,10 +58,62 @@ pub struct Service {
     pub enable_tag_override: bool,
     /// Settings of a proxy as JSON; empty if there are none.
     pub proxy: String,
-    /// Settings of the service mesh as JSON; empty if there are none.
+    /// Settings of the service mesh and the [named ports](Self::ports), as a JSON object; empty if
+    /// there are none.
     pub connect: String,
     /// Where the instance runs.
     pub locality: Option<Locality>,
+}
+
+impl Service {
+    /// The named ports; empty if the service has a single port.
+    ///
+    /// A released struct cannot gain a field, so they are part of `connect`. An agent that knows no
+    /// named ports thus stores them and passes them on, and serves the default port.
+    pub fn ports(&self) -> Vec<ServicePort> {
+        #[derive(Deserialize)]
+        struct Stored {
+            #[serde(rename = "Ports")]
+            ports: Vec<ServicePort>,
+        }
+        if self.connect.is_empty() {
+            return Vec::new();
+        }
+        serde_json::from_str(&self.connect).map_or_default(|stored: Stored| stored.ports)
+    }
+
+    /// Sets the named ports, after `connect`. The default one becomes `port`.
+    pub fn set_ports(&mut self, ports: &[ServicePort]) {
+        let mut stored: Map<String, Value> =
+            serde_json::from_str(&self.connect).unwrap_or_default();
+        stored.insert("Ports".to_owned(), json!(ports));
+        self.connect = Value::Object(stored).to_string();
+        let default = ports.iter().find(|port| port.default);
+        self.port = default.map_or(0, |default| default.port);
+    }
+
+    /// The port with this name in any case, or without a name the default port.
+    pub fn port_named(&self, name: Option<&str>) -> Option<u16> {
+        let Some(name) = name else {
+            return Some(self.port);
+        };
+        let mut ports = self.ports().into_iter();
+        let found = ports.find(|port| port.name.eq_ignore_ascii_case(name))?;
+        // For another datacenter, `port` may have been translated.
+        Some(if found.default { self.port } else { found.port })
+    }
+}
+
+/// One of several ports of a service. The JSON is the API's, and is also stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ServicePort {
+    /// Selects the port in DNS; case-insensitive.
+    pub name: String,
+    /// The number.
+    pub port: u16,
+    /// Whether callers that name no port get this one.
+    pub default: bool,
 }
 
 /// A tagged address of a service, such as its `lan` or `wan` address.

@@ -44,7 +44,8 @@ pub use aws::{aws_domain, aws_dual_stack_domain};
 pub use backoff::ExponentialBackoff;
 pub use catalog::{
     ADDRESS_FAULT, CLOUD_NOTICE, Check, ENDING, Health, HealthError, Locality, META_ON_CONSUL,
-    NODE_MAINTENANCE, NOT_A_MEMBER, SERVICE_MAINTENANCE, STANDBY, Service, ServiceAddress, Weights,
+    NODE_MAINTENANCE, NOT_A_MEMBER, SERVICE_MAINTENANCE, STANDBY, Service, ServiceAddress,
+    ServicePort, Weights,
 };
 pub use coordinate::{Coordinate, Real};
 pub use error_kind::ErrorKind;

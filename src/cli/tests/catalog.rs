@@ -1,6 +1,8 @@
 //! The commands on the catalog, events, exports and watches.
 
 use quorate_agent::testing::DevAgent;
+use quorate_http::testing::get;
+use serde_json::{Value, json};
 
 use super::{done, failed, run};
 
@@ -34,6 +36,46 @@ async fn nodes_and_services_are_listed_in_columns() {
         run(&agent, &["catalog", "datacenters"]).await,
         done("dc1\n")
     );
+}
+
+#[tokio::test]
+async fn named_ports_come_from_a_flag_a_list_or_repeated_blocks() {
+    let (agent, folder) = (DevAgent::start().await, tempfile::tempdir().unwrap());
+    let file = folder.path().join("services.hcl");
+    let services = r#"
+        service {
+          name = "list"
+          ports = [{ name = "http", port = 80, default = true }, { name = "grpc", port = 81 }]
+        }
+        service {
+          name = "blocks"
+          Ports { name = "http", port = 80, default = true }
+          Ports { name = "grpc", port = 81 }
+        }"#;
+    std::fs::write(&file, services).unwrap();
+    let flags = [
+        "services",
+        "register",
+        "-name=flag",
+        "-ports=http:80,grpc:81",
+    ];
+    assert_eq!(
+        run(&agent, &flags).await,
+        done("Registered service: flag\n")
+    );
+    let from_file = run(&agent, &["services", "register", file.to_str().unwrap()]).await;
+    assert_eq!(from_file.code, 0, "{from_file:?}");
+    for name in ["flag", "list", "blocks"] {
+        let seen = get(&agent, &format!("/v1/agent/service/{name}")).await;
+        assert_eq!(
+            serde_json::from_str::<Value>(&seen.body).unwrap()["Ports"],
+            json!([
+                {"Name": "http", "Port": 80, "Default": true},
+                {"Name": "grpc", "Port": 81, "Default": false},
+            ]),
+            "{name}"
+        );
+    }
 }
 
 #[tokio::test]

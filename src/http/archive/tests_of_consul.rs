@@ -127,6 +127,16 @@ fn import_marks_only_live_clients() {
 }
 
 #[test]
+fn import_keeps_named_ports() {
+    let ports = json!([{"Name": "http", "Port": 80, "Default": true}]);
+    let service = json!({"ID": "web", "Service": "web", "Port": 0, "Ports": ports});
+    let record = json!({"Node": "n1", "Address": "10.0.0.1", "Service": service});
+    let (state, _) = import(&[(0, record)]);
+    let imported = state.service("n1", "web").unwrap();
+    assert_eq!((imported.port, json!(imported.ports())), (80, ports));
+}
+
+#[test]
 fn legacy_consul_records_are_imported() {
     let session = json!({"ID": SESSION, "Node": "N1", "Checks": ["disk"], "LockDelay": 5});
     let check = json!({"Node": "N1", "CheckID": "disk", "Status": "passing"});

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_base::types::{Locality, Service, ServiceAddress, Weights};
+use quorate_base::types::{Locality, Service, ServiceAddress, ServicePort, Weights};
 use quorate_state::{CatalogNode, CheckEntry, Instance, NodeItems, ServiceEntry, SessionEntry};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -63,6 +63,8 @@ pub(crate) struct NodeServiceJson {
     tagged_addresses: BTreeMap<String, ServiceAddressJson>,
     meta: BTreeMap<String, String>,
     port: u16,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<ServicePort>,
     #[serde(skip_serializing_if = "String::is_empty")]
     socket_path: String,
     weights: WeightsJson,
@@ -98,6 +100,8 @@ pub(crate) struct ServiceNodeJson {
     service_weights: WeightsJson,
     service_meta: BTreeMap<String, String>,
     service_port: u16,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    service_ports: Vec<ServicePort>,
     service_socket_path: String,
     service_enable_tag_override: bool,
     service_proxy: Value,
@@ -205,6 +209,7 @@ impl From<&ServiceEntry> for NodeServiceJson {
             tagged_addresses: addresses(service.tagged_addresses),
             meta: service.meta,
             port: service.port,
+            ports: entry.service.ports(),
             socket_path: service.socket_path,
             weights: weights(service.weights),
             enable_tag_override: service.enable_tag_override,
@@ -239,6 +244,7 @@ impl From<&Instance> for ServiceNodeJson {
             service_weights: service.weights,
             service_meta: service.meta,
             service_port: service.port,
+            service_ports: service.ports,
             service_socket_path: service.socket_path,
             service_enable_tag_override: service.enable_tag_override,
             service_proxy: service.proxy,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_base::definition::read_ports;
 use quorate_base::types::{
     Check, Locality, Loose, NodeId, NodeName, Service, ServiceAddress, Session, SessionBehavior,
     SessionId, Weights, duration, is_same_field,
@@ -14,10 +15,10 @@ use crate::json::unknown::refuse_mistakes;
 use crate::server::reply::Refusal;
 
 /// Fields whose data belongs elsewhere in a registration, by the object in which they are found.
-const MISPLACED_IN_NODE: &str = "Meta Tags Port Weights Definition ServiceID ServiceName \
-    ServiceTags ServiceAddress ServicePort ServiceMeta CheckID Status";
+const MISPLACED_IN_NODE: &str = "Meta Tags Port Ports Weights Definition ServiceID ServiceName \
+    ServiceTags ServiceAddress ServicePort ServicePorts ServiceMeta CheckID Status";
 const MISPLACED_IN_SERVICE: &str = "Check Checks NodeMeta ServiceID ServiceTags ServiceAddress \
-    ServicePort ServiceMeta Labels";
+    ServicePort ServicePorts ServiceMeta Labels";
 const MISPLACED_IN_CHECK: &str = "HTTP TCP UDP GRPC H2PING TTL Args ScriptArgs Header Method \
     DockerContainerID DeregisterCriticalServiceAfter Service State";
 
@@ -110,7 +111,7 @@ pub(crate) fn node_of(
 /// service name.
 pub(crate) fn service_of(body: &mut Loose) -> Result<Service, Refusal> {
     let (id, name) = (body.text("ID")?, body.text("Service")?);
-    Ok(Service {
+    let mut service = Service {
         id: if id.is_empty() { name.clone() } else { id },
         name,
         kind: body.text("Kind")?,
@@ -125,7 +126,9 @@ pub(crate) fn service_of(body: &mut Loose) -> Result<Service, Refusal> {
         proxy: stored_json(body, "Proxy", PROXY)?,
         connect: stored_json(body, "Connect", CONNECT)?,
         locality: locality(body)?,
-    })
+    };
+    read_ports(body, &mut service)?;
+    Ok(service)
 }
 
 /// Refuses a service that cannot be stored.

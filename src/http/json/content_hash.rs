@@ -5,8 +5,8 @@
 //! Strings and numbers are hashed with FNV-1. A list combines the hashes of its items in order. A
 //! map or struct combines the hashes of its entries with XOR.
 //!
-//! There is one difference from Consul: service mesh settings are hashed as JSON text. A service
-//! with such settings therefore gets a different hash.
+//! There is one difference from Consul: service mesh settings and named ports are hashed as JSON
+//! text. A service that has them therefore gets a different hash.
 
 use quorate_base::types::Service;
 

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use quorate_base::types::{Health, Service};
+use quorate_base::types::{Health, Service, ServicePort};
 use quorate_services::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use quorate_state::CheckEntry;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::json::content_hash::content_hash;
-use crate::json::schema::{self, PROXY};
+use crate::json::schema::{self, CONNECT, PROXY};
 
 /// A service.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -24,6 +24,8 @@ pub(crate) struct AgentServiceJson {
     tags: Vec<String>,
     meta: BTreeMap<String, String>,
     port: u16,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<ServicePort>,
     address: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     socket_path: String,
@@ -56,6 +58,7 @@ impl AgentServiceJson {
             tags: service.tags.clone(),
             meta: service.meta.clone(),
             port: service.port,
+            ports: service.ports(),
             address: service.address.clone(),
             socket_path: service.socket_path.clone(),
             tagged_addresses: tagged.collect(),
@@ -66,7 +69,7 @@ impl AgentServiceJson {
             enable_tag_override: service.enable_tag_override,
             content_hash: String::new(),
             proxy: schema::show(&service.proxy, PROXY),
-            connect: serde_json::from_str(&service.connect).ok(),
+            connect: schema::show(&service.connect, CONNECT),
             datacenter: datacenter.to_owned(),
             locality: locality.map(|place| json!({"Region": place.region, "Zone": place.zone})),
         }

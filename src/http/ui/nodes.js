@@ -133,7 +133,7 @@ pages.node = ({ name }) => {
       node && panel("Services", "", node.Services?.length
         ? table("Services", ["Service", "Id", "Address", "Tags"], node.Services.map((one) => h("tr", { key: one.ID },
           h("th", { scope: "row" }, h("a", { href: links.page("services", one.Service) }, one.Service)),
-          h("td", {}, one.ID), h("td", {}, withPort(one.Address || node.Address, one.Port)), h("td", {}, tags(one.Tags)))))
+          h("td", {}, one.ID), h("td", {}, serviceAddress(one, node)), h("td", {}, tags(one.Tags)))))
         : h("p", { class: "faint" }, none)),
       node && panel("Checks", "", checksTable(node.Checks ?? [], none)),
       sessions?.length > 0 && panel("Sessions", "", sessionsTable(sessions)),
@@ -143,3 +143,9 @@ pages.node = ({ name }) => {
 
 const fact = (name, value) => [h("dt", {}, name), h("dd", {}, value)];
 const tags = (list) => (list ?? []).map((tag) => h("span", { class: "tag" }, tag));
+
+/** Where an instance listens: its address with the default port, and its named ports below that. */
+const serviceAddress = (service, node) => [
+  withPort(service.Address || node.Address, service.Port),
+  service.Ports?.length > 0 && h("div", {}, tags(service.Ports.map((port) => `${port.Name}:${port.Port}`))),
+];

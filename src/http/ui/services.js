@@ -65,7 +65,7 @@ pages.service = ({ name, instance }) => {
             h("th", { scope: "row" }, one.Service.ID),
             h("td", {}, state(CHECK_KINDS[worstOf(one)], worstOf(one))),
             h("td", {}, h("a", { href: links.page("nodes", one.Node.Node) }, one.Node.Node)),
-            h("td", {}, withPort(one.Service.Address || one.Node.Address, one.Service.Port)),
+            h("td", {}, serviceAddress(one.Service, one.Node)),
             h("td", {}, tags(one.Service.Tags)),
             h("td", {}, Object.entries(one.Service.Meta ?? {}).map(([key, value]) => h("span", { class: "tag" }, `${key}=${value}`))))))),
       all.length > 0 && panel("Passing checks", "", checksTable(checks.filter((check) => check.Status === "passing"), "None.")),

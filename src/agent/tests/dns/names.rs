@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use hickory_proto::op::Edns;
 use proptest::prelude::*;
+use quorate_base::types::ServicePort;
 
 use super::*;
 
@@ -35,6 +36,38 @@ async fn service_has_the_addresses_of_the_instances_that_are_not_critical() {
     );
     let times = r#"dns_config { service_ttl { "w*" = "30s" } }"#;
     assert_eq!(answers(times).await[0], "web.service.consul. 30 A 10.0.0.1");
+}
+
+#[tokio::test]
+async fn named_port_selects_the_instances_that_have_it() {
+    let mut service = Service {
+        id: "web".to_owned(),
+        name: "web".to_owned(),
+        ..Service::default()
+    };
+    let port = |name: &str, port, default| ServicePort {
+        name: name.to_owned(),
+        port,
+        default,
+    };
+    service.set_ports(&[port("gRPC", 9090, false), port("http", 8080, true)]);
+    let mut fake = Fake::default().web(1, Health::Passing);
+    fake.put("n2", "10.0.0.2", Some(service), Health::Passing);
+    let responder = fake.on_agent("").await;
+    for (name, targets) in [
+        ("web.service.consul.", &["80 n1", "8080 n2"][..]),
+        ("web.service.http.port.consul.", &["8080 n2"]),
+        ("_web._tcp.service.grpc.port.dc1.consul.", &["9090 n2"]),
+    ] {
+        let record = |target| format!("{name} 0 SRV 1 1 {target}.node.dc1.consul.");
+        let expected: Vec<_> = targets.iter().map(record).collect();
+        assert_eq!(responder.answers(name, RecordType::SRV).await, expected);
+    }
+    let name = "web.service.grpc.port.consul.";
+    let addresses = responder.answers(name, RecordType::A).await;
+    assert_eq!(addresses, [format!("{name} 0 A 10.0.0.2")]);
+    let unknown = responder.outcome("web.service.ssh.port.consul.", RecordType::SRV);
+    assert_eq!(unknown.await, NOTHING_THERE);
 }
 
 #[tokio::test]

@@ -30,6 +30,8 @@ const PROBES: &[Probe] = &[
     probe("metadata", "64 pairs", 64, |count| with_meta((0..count).map(|number| (number.to_string(), text(1))))),
     probe("metadata", "names of 128", 128, |len| with_meta([(text(len), text(1))])),
     probe("metadata", "values of 512", 512, |len| with_meta([(text(1), text(len))])),
+    probe("ports of a service", "256", 256, |count| with_ports((0..count).map(|number| number.to_string()))),
+    probe("ports of a service", "names of 63", 63, |len| with_ports([text(len)])),
     probe("node name", "128 bytes", 128, |len| put("catalog/register", node(&text(len), 1))),
     probe("payload of an event", "512 bytes", 512, |len| put("event/fire/e", text(len))),
     probe("prepared query", "name of 512", 512, |len| query(&text(len), 1)),
@@ -102,6 +104,16 @@ fn node(name: &str, value_len: usize) -> Value {
 fn with_meta(pairs: impl IntoIterator<Item = (String, String)>) -> (String, String) {
     let meta: Value = pairs.into_iter().collect();
     put("agent/service/register", json!({"Name": "s", "Meta": meta}))
+}
+
+fn with_ports(names: impl IntoIterator<Item = String>) -> (String, String) {
+    let port =
+        |(name, port): (String, u16)| json!({"Name": name, "Port": port, "Default": port == 1});
+    let ports: Value = names.into_iter().zip(1..).map(port).collect();
+    put(
+        "agent/service/register",
+        json!({"Name": "s", "Ports": ports}),
+    )
 }
 
 fn query(name: &str, tag_len: usize) -> (String, String) {

@@ -4,6 +4,7 @@ mod catalog;
 mod external;
 mod keys;
 mod limits;
+mod ports;
 mod requests;
 
 use quorate_http::testing::{assert_rows, get, send};
