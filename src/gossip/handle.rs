@@ -23,8 +23,8 @@ use super::counters::Counters;
 use super::detector::Check;
 use super::driver::keyring::{self, KeyringReport};
 use super::driver::{
-    CALLS_MAX, Driver, Sockets, bind, exchange, join, lineage, ping, run_calls, run_datagrams,
-    run_listener,
+    CALLS_MAX, Calls, Driver, Sockets, bind, exchange, join, lineage, ping, run_calls,
+    run_datagrams, run_listener,
 };
 use super::error::GossipError;
 use super::keyring::Keyring;
@@ -563,7 +563,9 @@ impl Gossip {
             socket,
             addr,
         } = sockets;
-        let (calls, calls_out) = mpsc::channel(CALLS_MAX);
+        let (exchanges, due_exchanges) = mpsc::channel(CALLS_MAX);
+        let (checks, due_checks) = mpsc::channel(CALLS_MAX);
+        let calls = Calls { exchanges, checks };
         let reader = Arc::clone(&socket);
         let driver = Arc::new(Driver::new(state, tuning, host, socket, calls));
         let (stop, stopped) = watch::channel(false);
@@ -579,7 +581,11 @@ impl Gossip {
                 guard(),
                 run_listener(Arc::clone(&driver), listener, stopped.clone()),
             ),
-            spawn(guard(), run_calls(Arc::clone(&driver), calls_out, stopped)),
+            spawn(
+                guard(),
+                run_calls(Arc::clone(&driver), due_exchanges, stopped.clone()),
+            ),
+            spawn(guard(), run_calls(Arc::clone(&driver), due_checks, stopped)),
         ];
         let tasks = Tasks {
             stop,

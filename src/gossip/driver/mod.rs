@@ -36,9 +36,29 @@ use quorate_base::host::{Datagrams, Host, lock};
 use published::Published;
 pub(crate) use streams::{run_calls, run_listener};
 
-/// Maximum number of outgoing member list exchanges that can be queued. If the queue is full, a
-/// request is dropped. The gossip state machine repeats the request later.
+/// Maximum number of outgoing calls in each queue. If a queue is full, a request is dropped. The
+/// gossip state machine repeats the request later.
 pub(crate) const CALLS_MAX: usize = 64;
+
+/// The queues of outgoing calls. A failure is declared only after a check, so checks do not wait
+/// behind exchanges, which may hang ten times as long.
+#[derive(Debug)]
+pub(crate) struct Calls {
+    pub(crate) exchanges: mpsc::Sender<Call>,
+    pub(crate) checks: mpsc::Sender<Call>,
+}
+
+impl Calls {
+    pub(crate) fn add(&self, call: Call) {
+        let queue = match call {
+            Call::Exchange(_) | Call::ExchangeWith(..) => &self.exchanges,
+            Call::CheckSuspect(_) | Call::CheckOldAddress(..) => &self.checks,
+        };
+        if queue.try_send(call).is_err() {
+            debug!("push/pull skipped: too many are waiting");
+        }
+    }
+}
 
 /// Connects the gossip state machine to the outside world: sends its datagrams, and publishes its
 /// member list and conflicts.
@@ -61,7 +81,7 @@ pub(crate) struct Driver {
     pub(super) rejoined_at: watch::Sender<Option<Instant>>,
     /// See [`Effects::doubts_keys`].
     pub(super) key_doubts: Notify,
-    calls: mpsc::Sender<Call>,
+    pub(super) calls: Calls,
     timer_changed: Notify,
 }
 
@@ -72,7 +92,7 @@ impl Driver {
         tuning: Tuning,
         host: Arc<dyn Host>,
         socket: Arc<dyn Datagrams>,
-        calls: mpsc::Sender<Call>,
+        calls: Calls,
     ) -> Self {
         machine.wake(Instant::now());
         let first = machine.take_effects().roster.unwrap_or_default();
@@ -154,9 +174,7 @@ impl Driver {
             self.key_doubts.notify_one();
         }
         for call in effects.calls {
-            if self.calls.try_send(call).is_err() {
-                debug!("push/pull skipped: too many are waiting");
-            }
+            self.calls.add(call);
         }
         for (to, datagram) in effects.datagrams {
             // If the socket buffer is full, the datagram is dropped; the protocol tolerates loss.

@@ -15,7 +15,7 @@ use super::serve::serve;
 use crate::call::Call;
 use crate::detector::Check;
 
-/// Maximum number of concurrent outgoing push/pulls.
+/// Maximum number of concurrent outgoing calls from one queue.
 const CALLS_AT_ONCE: usize = 8;
 
 /// Maximum number of incoming connections that are served concurrently.

@@ -1,6 +1,8 @@
 //! Agents that leave, die, and return.
 
 use super::*;
+use crate::call::Call;
+use crate::driver::CALLS_MAX;
 
 /// Agents that all see each other.
 async fn pool(count: u16) -> Vec<Gossip> {
@@ -63,6 +65,24 @@ async fn killed_agent_is_marked_failed_by_all() {
         until_status(agent, "s3", MemberStatus::Failed).await;
     }
     assert_eq!(agents[0].counters().failed, 1);
+}
+
+#[tokio::test]
+async fn failure_is_noticed_beside_exchanges_that_hang() {
+    let mut patient = config(announcement("s1", 1));
+    patient.tuning.join_deadline = DEADLINE * 2;
+    let (agent, other) = (
+        Gossip::start(patient).unwrap(),
+        start(announcement("s2", 2)),
+    );
+    join(&agent, &other).await;
+    let silent = std::net::TcpListener::bind(any_port()).unwrap();
+    for _ in 0..CALLS_MAX {
+        let call = Call::Exchange(silent.local_addr().unwrap());
+        agent.driver.calls.add(call);
+    }
+    other.stop().await;
+    until_status(&agent, "s2", MemberStatus::Failed).await;
 }
 
 #[tokio::test]
