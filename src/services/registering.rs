@@ -139,7 +139,6 @@ impl Services {
         status: Health,
         text: &str,
     ) -> Result<bool, ServicesError> {
-        let _in_order = self.0.persist_lock.lock().await;
         let definition = self.read(|table| {
             let row = table.checks.get(id);
             row.map(|row| row.definition.clone())
@@ -157,8 +156,19 @@ impl Services {
         self.note_run(id);
         let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
         let expires_ms = self.0.file_store.now_ms().saturating_add(ttl_ms);
-        let file = FileChange::state(id, status, &output, expires_ms);
-        self.persist(vec![file]).await?;
+        // The report counts already, so a slow disk lets no check expire. A later change may have
+        // overtaken it since, and the file must have that one.
+        let _in_order = self.0.persist_lock.lock().await;
+        let latest = self.read(|table| {
+            let check = &table.checks.get(id)?.check;
+            Some(FileChange::state(
+                id,
+                check.status,
+                &check.output,
+                expires_ms,
+            ))
+        });
+        self.persist(latest.into_iter().collect()).await?;
         Ok(needs_sync.unwrap_or(false))
     }
 

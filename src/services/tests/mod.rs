@@ -177,6 +177,23 @@ async fn ttl_check_expires_to_critical() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn ttl_report_counts_while_another_change_waits_for_the_disk() {
+    let world = World::new().await;
+    world.register(with_ttl("web")).await;
+    let writing = world.services.0.persist_lock.lock().await;
+    let report = world.update_ttl("service:web", Health::Passing, "fine");
+    let slow_disk = async {
+        sleep(Duration::from_secs(10)).await;
+        assert_eq!(world.health("service:web").unwrap().0, Health::Passing);
+        drop(writing);
+    };
+    tokio::join!(report, slow_disk);
+    let world = world.restarted(&[]).await;
+    let fine = (Health::Passing, "fine".to_owned());
+    assert_eq!(world.health("service:web"), Some(fine));
+}
+
+#[tokio::test(start_paused = true)]
 async fn long_critical_service_is_deregistered() {
     let world = World::new().await;
     let mut body = with_ttl("web");
