@@ -4,6 +4,7 @@ use std::error::Error;
 use std::fmt;
 use std::io::{BufReader, Read};
 use std::mem::take;
+use std::sync::Arc;
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use quorate_base::host::Allowance;
@@ -11,13 +12,14 @@ use quorate_base::types::Loose;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserializer as _, Serialize};
 use serde_json::Value;
-use tokio::sync::mpsc;
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// The most bytes of one entry: more than any value in base64.
 const ENTRY_BYTES_MAX: usize = 16 << 20;
 /// A batch fits into one transaction, also in Consul.
 const BATCH_ENTRIES_MAX: usize = 64;
-const BATCH_BYTES_MAX: usize = 256 << 10;
+pub(super) const BATCH_BYTES_MAX: usize = 256 << 10;
 
 /// A key in the exported JSON.
 #[derive(Debug, Serialize)]
@@ -68,29 +70,43 @@ pub(super) fn for_each(
     }
 }
 
-/// Reads a list on another thread. A large entry is a batch of its own, and an error is the last item.
-pub(super) fn batches(
-    from: impl Read + Send + 'static,
-) -> mpsc::Receiver<Result<Vec<Entry>, String>> {
-    let (sender, batches) = mpsc::channel(2);
-    tokio::task::spawn_blocking(move || {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        let read = for_each(from, |entry| {
-            let size = entry.key.len() + entry.value.len();
-            let is_full = batch.len() == BATCH_ENTRIES_MAX || bytes + size > BATCH_BYTES_MAX;
-            if is_full && !batch.is_empty() {
-                bytes = 0;
-                let sent = sender.blocking_send(Ok(take(&mut batch)));
-                sent.map_err(|closed| closed.to_string())?;
-            }
-            bytes += size;
-            batch.push(entry);
-            Ok(())
+type Batch = Result<Vec<Entry>, String>;
+
+/// The entries of a list that another thread reads. A large entry is a batch of its own, and an error
+/// is the last item.
+pub(super) struct Batches(mpsc::UnboundedReceiver<(Batch, OwnedSemaphorePermit)>);
+
+impl Batches {
+    /// Starts to read. The thread pauses while `ahead_bytes` wait for [`Self::next`].
+    pub(super) fn read(from: impl Read + Send + 'static, ahead_bytes: usize) -> Self {
+        #[expect(clippy::disallowed_methods, reason = "a semaphore bounds its bytes")]
+        let (sender, batches) = mpsc::unbounded_channel();
+        let (room, runtime) = (Arc::new(Semaphore::new(ahead_bytes)), Handle::current());
+        let send = move |batch: Batch, bytes: usize| {
+            let bytes = u32::try_from(bytes.min(ahead_bytes)).ok()?;
+            let place = runtime.block_on(Arc::clone(&room).acquire_many_owned(bytes));
+            sender.send((batch, place.ok()?)).ok()
+        };
+        tokio::task::spawn_blocking(move || {
+            let (mut batch, mut bytes) = (Vec::new(), 0);
+            let read = for_each(from, |entry| {
+                let size = size_of::<Entry>() + entry.key.len() + entry.value.len();
+                let is_full = batch.len() == BATCH_ENTRIES_MAX || bytes + size > BATCH_BYTES_MAX;
+                if is_full && !batch.is_empty() {
+                    send(Ok(take(&mut batch)), take(&mut bytes)).ok_or("the command has ended")?;
+                }
+                bytes += size;
+                batch.push(entry);
+                Ok(())
+            });
+            send(read.map(|()| batch), bytes)
         });
-        // The command may have ended already.
-        drop(sender.blocking_send(read.map(|()| batch)));
-    });
-    batches
+        Self(batches)
+    }
+
+    pub(super) async fn next(&mut self) -> Option<Batch> {
+        self.0.recv().await.map(|(batch, _place)| batch)
+    }
 }
 
 struct List<'a, F> {
@@ -125,6 +141,35 @@ mod tests {
     use std::io::repeat;
 
     use super::*;
+
+    #[tokio::test]
+    async fn list_is_read_ahead_to_its_end_although_nobody_takes_a_batch() {
+        /// Closes a channel when the reading thread is done with it.
+        struct Watched {
+            text: std::io::Cursor<String>,
+            _open: mpsc::Sender<()>,
+        }
+        impl Read for Watched {
+            fn read(&mut self, buf: &mut [u8]) -> std::io::Result<usize> {
+                self.text.read(buf)
+            }
+        }
+        let count = 20 * BATCH_ENTRIES_MAX;
+        let text = format!("[{}]", vec![r#"{"key": "k"}"#; count].join(","));
+        let (open, mut closed) = mpsc::channel(1);
+        let from = Watched {
+            text: std::io::Cursor::new(text),
+            _open: open,
+        };
+        let mut batches = Batches::read(from, 1 << 20);
+        let deadline = std::time::Duration::from_secs(20);
+        tokio::time::timeout(deadline, closed.recv()).await.unwrap();
+        let mut taken = 0;
+        while let Some(batch) = batches.next().await {
+            taken += batch.unwrap().len();
+        }
+        assert_eq!(taken, count);
+    }
 
     fn keys(from: impl Read) -> Result<Vec<String>, String> {
         let mut keys = Vec::new();

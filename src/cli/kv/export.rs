@@ -1,13 +1,20 @@
 //! `kv export`: prints keys in the same JSON format as Consul, as they arrive.
 
+use quorate_base::host::{Host as _, Real};
 use quorate_http::Seen;
 use serde_json::Value;
 
-use super::entries::{self, Entry};
+use super::entries::{Batches, Entry};
 use super::{PATH, one_key};
 use crate::cli::connect::{AgentOptions, ReadOptions};
 use crate::cli::progress::KeyCount;
 use crate::cli::{Failure, World};
+
+/// The agent ends a download that stalls, but a pager may pause for any time. So this much waits in
+/// memory for a slow reader: as much as the largest response that is not streamed.
+const AHEAD_BYTES_MAX: usize = 256 << 20;
+/// On a small machine, the limit is its memory divided by this.
+const MEMORY_PER_AHEAD: usize = 8;
 
 /// Print the keys below a prefix as JSON
 #[derive(Debug, clap::Args)]
@@ -35,8 +42,9 @@ impl Export {
         let found = client.find_streamed(PATH, prefix, &params).await;
         let mut exported = KeyCount::new("Exported");
         if let Some(list) = found.map_err(Failure::context(failed))? {
-            let mut batches = entries::batches(list.into_reader());
-            while let Some(batch) = batches.recv().await
+            let ahead_bytes = AHEAD_BYTES_MAX.min(Real.memory() / MEMORY_PER_AHEAD);
+            let mut batches = Batches::read(list.into_reader(), ahead_bytes);
+            while let Some(batch) = batches.next().await
                 && !world.out.is_broken()
             {
                 let mut text = String::new();

@@ -58,9 +58,10 @@ impl Import {
             [data] => data,
             more => return Err(super::too_many("1", more.len())),
         };
-        let mut batches = entries::batches(checked(data, world)?);
+        let mut batches =
+            entries::Batches::read(checked(data, world)?, 2 * entries::BATCH_BYTES_MAX);
         let client = self.agent.client(&world.env)?;
-        while let Some(batch) = batches.recv().await {
+        while let Some(batch) = batches.next().await {
             let keys =
                 batch.and_then(|batch| batch.into_iter().map(|entry| self.key(entry)).collect());
             let keys: Vec<Key> = keys.map_err(malformed)?;
