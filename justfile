@@ -164,6 +164,10 @@ etcd *ARGS:
 features *ARGS:
     go run -C tests/bench/etcd . -features {{ARGS}}
 
+# Compare the CPU time, wake-ups and memory of idle secured agents, side by side; needs Go: just idle -quorate PATH,PATH [-consul PATH] [-idle 5m]
+idle *ARGS:
+    go run -C tests/bench/etcd . -idle 2m {{ARGS}}
+
 # Measure large catalogs, thousands of watchers and large snapshots: just scale --size 20000 --only reads --beside PROGRAM
 scale *ARGS:
     cargo bench --profile dist {{small}} --bench agents -- scale {{ARGS}}

@@ -6,14 +6,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_api::NodeError;
-use quorate_base::host::lock;
+use quorate_base::host::{lock, sleep_to_tick};
 use quorate_base::log::{debug, info};
 use quorate_base::tls::{Registry, Step, sha256};
 use quorate_base::types::{NodeId, NodeName, Warning};
 use quorate_state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record};
 use quorate_state::releases::V0_9;
 use quorate_state::{Command, Deregistration, State};
-use tokio::time::sleep;
 
 use super::rights::Alignment;
 use super::{Issuer, Server};
@@ -74,7 +73,7 @@ impl Issuer {
             for group in &self.policy.current().rules.token_groups {
                 group.load_plugin().await;
             }
-            sleep(PLUGIN_RETRY).await;
+            sleep_to_tick(PLUGIN_RETRY).await;
         }
     }
 
@@ -109,7 +108,7 @@ impl Issuer {
         let mut announced = settings();
         let mut aligned = Alignment::default();
         loop {
-            sleep(INTERVAL).await;
+            sleep_to_tick(INTERVAL).await;
             let current = settings();
             if self.has_news.swap(false, Ordering::Relaxed) || current != announced {
                 announced = current;

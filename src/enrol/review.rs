@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_api::NodeError;
 use quorate_base::acl::NodeRights;
-use quorate_base::host::lock;
+use quorate_base::host::{lock, sleep_to_tick};
 use quorate_base::log::{debug, info};
 use quorate_base::types::{FleetInterval, MemberStatus, NodeId, NodeName, Warning, short_list};
 use quorate_state::State;
@@ -99,7 +99,7 @@ impl Issuer {
     /// Runs until the agent stops. A reload begins all reviews anew.
     pub(super) async fn run_reviews(&self, server: &impl Server) {
         loop {
-            sleep(TICK).await;
+            sleep_to_tick(TICK).await;
             lock(&self.reviews).clear();
             let policy = self.policy.current();
             if self.may_review(&policy) && self.has_shared_settings() {
@@ -127,7 +127,7 @@ impl Issuer {
             let state = self.raft.shared_state();
             let absent = self.absent(&state, |group| policy.rules.token_group(group).is_none());
             self.expire(server, &absent).await;
-            sleep(TICK).await;
+            sleep_to_tick(TICK).await;
         }
     }
 

@@ -12,11 +12,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_base::host::{SyncTimes, lock};
+use quorate_base::host::{SyncTimes, every, lock};
 use quorate_base::log::{info, warn};
 use quorate_base::types::RaftId;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::config::Timers;
 use super::handle::Raft;
@@ -140,8 +140,7 @@ impl Disks {
 
 /// Runs until raft stops.
 pub(super) async fn run(raft: Raft, connector: Connector) {
-    let mut tick = interval(POLL_INTERVAL);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut tick = every(POLL_INTERVAL);
     let (disks, mut answers) = (&connector.disks, Vec::new());
     while raft.role() != ServerState::Shutdown {
         let status = raft.status();

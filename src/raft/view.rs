@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::host::sleep_to_tick;
 use quorate_base::types::RaftId;
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use super::measure::Elections;
 use super::status::{Metrics, ServerMetrics, Status, StatusWatch};
@@ -79,8 +79,12 @@ async fn publish(
                 watch.changed().await.is_ok()
             }
         };
-        if status.failure.is_some() || timeout(POLL_INTERVAL, is_running).await == Ok(false) {
+        if status.failure.is_some() {
             break;
+        }
+        tokio::select! {
+            is_running = is_running => if !is_running { break },
+            () = sleep_to_tick(POLL_INTERVAL) => {}
         }
     }
     view.send_replace(RaftView::default());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_autojoin::autopilot::{Candidate, Outlook};
 use quorate_autojoin::cloud::{Announced, Ending, Stage};
-use quorate_base::host::lock;
+use quorate_base::host::{lock, sleep_to_tick};
 use quorate_base::log::{info, warn};
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::duration::millis;
@@ -96,13 +96,15 @@ impl Notices<'_> {
             .warn(WarningCode::CloudNoticesUnread, warning);
     }
 
-    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     async fn act(&self) {
         let components = self.components;
         let mut shown: Option<Shown> = None;
         let mut compare_at = Duration::ZERO;
         loop {
-            let _read_or_ticked = timeout(TICK, self.read.notified()).await;
+            tokio::select! {
+                () = self.read.notified() => {}
+                () = sleep_to_tick(TICK) => {}
+            }
             if let Some(Shown { notice, stage, .. }) = &shown
                 && *stage > Stage::Serve
                 && !components.services.has_cloud_notice()

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use quorate_autojoin::autopilot::{Cause, Duty, Handover, Server, Stability, View};
 use quorate_autojoin::peers::{Probe, Question};
+use quorate_base::host::sleep_to_tick;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{
     AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId, WarningCode,
@@ -30,7 +31,7 @@ use quorate_server::serve::local::Local;
 use quorate_server::serve::session_timers::sessions;
 use quorate_server::serve::stopping::draining_servers;
 use quorate_state::{Command, SessionsOf};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::components::{Components, ServerComponents};
 use crate::server::admission::ServerAdmission;
@@ -116,7 +117,7 @@ impl Reconciler {
                 self.sweep(&mut catalog, &mut unreported, &mut checks).await;
             }
             tokio::select! {
-                _ = timeout(self.poll_interval(), self.local.stopping_servers.announced()) => {}
+                () = self.next_poll() => {}
                 () = checks.next() => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
@@ -151,11 +152,16 @@ impl Reconciler {
         }
     }
 
-    fn poll_interval(&self) -> Duration {
-        if self.raft.status().learners().next().is_some() {
-            LEARNER_POLL_INTERVAL
+    /// Returns when the servers are due for another look, or one has announced that it stops.
+    async fn next_poll(&self) {
+        let pause = if self.raft.status().learners().next().is_some() {
+            sleep(LEARNER_POLL_INTERVAL)
         } else {
-            POLL_INTERVAL
+            sleep_to_tick(POLL_INTERVAL)
+        };
+        tokio::select! {
+            () = pause => {}
+            () = self.local.stopping_servers.announced() => {}
         }
     }
 

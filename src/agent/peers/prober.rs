@@ -14,6 +14,7 @@ use quorate_autojoin::peers::{
 };
 use quorate_autojoin::why::Readiness;
 use quorate_base::acl::ApiCaller;
+use quorate_base::host::every;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, FleetInterval, RaftId, chain};
 use quorate_http::{NodeError, RaftPeer};
@@ -23,7 +24,7 @@ use quorate_server::protocol::upgrade::{OLDEST, check_receiver};
 use quorate_server::protocol::{Envelope, Request, encode};
 use quorate_server::rpc::{HelloError, Pool, RpcError};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use super::{BATCHES_MAX, Batch, Peers};
 use crate::tasks::publish;
@@ -129,8 +130,7 @@ impl Prober {
 
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 async fn server_rounds(peers: &Peers, raft: Raft, cluster: watch::Receiver<Option<ClusterId>>) {
-    let mut tick = interval(SERVER_EVERY);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut tick = every(SERVER_EVERY);
     loop {
         tick.tick().await;
         let (status, cluster) = (raft.status(), *cluster.borrow());
@@ -304,11 +304,8 @@ async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallErr
     })
 }
 
-/// Whether the server answers a small request but not a large one.
-///
-/// Uses a connection of its own, because a lost packet blocks everything behind it.
+/// Whether the server answers a small request but not a large one. That blocks the connection of `pool`.
 pub(crate) async fn loses_large(pool: &Pool, addr: SocketAddr) -> bool {
-    let pool = pool.sibling();
     let (is_last_hop, request) = (true, Request::Why);
     // A server ignores bytes after a request.
     let padded = encode(&(
@@ -318,7 +315,7 @@ pub(crate) async fn loses_large(pool: &Pool, addr: SocketAddr) -> bool {
         },
         vec![0_u8; LARGE_BYTES],
     ));
-    let (Ok(_), Ok(padded)) = (call::why().send(&pool, addr, LARGE_TIMEOUT).await, padded) else {
+    let (Ok(_), Ok(padded)) = (call::why().send(pool, addr, LARGE_TIMEOUT).await, padded) else {
         return false;
     };
     let sent = pool.call(addr, padded, LARGE_TIMEOUT).await;

@@ -24,6 +24,7 @@ use futures_util::future::join_all;
 use quorate_api::backups::Replacement;
 use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, ReplacementDecision, consider};
 use quorate_base::datadir::{DataDirError, PeerAddress};
+use quorate_base::host::sleep_to_tick;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, FleetInterval, Member, Reason, chain, short_list};
 use quorate_gossip::ConflictKind;
@@ -60,17 +61,15 @@ pub(crate) async fn run(components: Arc<Components>, evidence: watch::Receiver<E
     conflicts::sources_tried(evidence).await;
     loop {
         let is_ready = || components.why.said().reason == Reason::Ready;
-        sleep(if is_ready() {
-            SHARE_INTERVAL
+        if is_ready() {
+            sleep_to_tick(SHARE_INTERVAL).await;
         } else {
             let fleet = components
                 .raft()
                 .map_or_else(|| components.peers.fleet(), |_| 0);
-            POLL_INTERVAL
-                .at(fleet)
-                .mul_f64(rand::random_range(0.75..=1.0))
-        })
-        .await;
+            let jitter = rand::random_range(0.75..=1.0);
+            sleep(POLL_INTERVAL.at(fleet).mul_f64(jitter)).await;
+        }
         let mut done = Ok(());
         if components.is_server() {
             done = components.ask_own_servers().await.map(drop);

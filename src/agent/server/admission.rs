@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_autojoin::bootstrap::Expectation;
 use quorate_base::acl::ApiCaller;
+use quorate_base::host::sleep_to_tick;
 use quorate_base::log::debug;
 use quorate_base::tls::Tls;
 use quorate_base::types::{Member, NodeId, Warning, WarningCode, short_list};
@@ -183,7 +184,6 @@ impl ServerAdmission {
     }
 
     /// Takes over whom the admitted servers admit, until the agent stops.
-    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     pub(crate) async fn run(self: Arc<Self>) {
         let Inputs { gossip, pool, .. } = &self.inputs;
         let mut servers = gossip.watch_servers();
@@ -202,7 +202,10 @@ impl ServerAdmission {
                 &self.keeps_out,
                 refused.is_some() || !self.kept_out().is_empty(),
             );
-            let _changed_or_due = timeout(ROUND, servers.changed()).await;
+            tokio::select! {
+                Ok(()) = servers.changed() => {}
+                () = sleep_to_tick(ROUND) => {}
+            }
         }
     }
 

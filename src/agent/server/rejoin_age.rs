@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::datadir::DataDir;
-use quorate_base::host::{CLOCK_TOLERANCE_MS, Clock};
+use quorate_base::host::{CLOCK_TOLERANCE_MS, Clock, sleep_to_tick};
 use quorate_base::log::warn;
 use quorate_base::types::{RaftId, chain};
 use quorate_raft::offline;
@@ -78,7 +78,7 @@ pub(crate) async fn run(dir: DataDir, clock: Arc<Clock>) {
         let (noted, noted_ms) = (Instant::now(), clock.latest_ms());
         note(&dir, noted_ms).await;
         loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
+            sleep_to_tick(POLL_INTERVAL).await;
             let passed = noted.elapsed();
             if passed >= NOTE_EVERY || clock_jumped(noted_ms, clock.latest_ms(), passed) {
                 break;

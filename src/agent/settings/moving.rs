@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::warnings::{TICK, Warnings};
-use quorate_base::host::{Host as _, Real, interface_of, run_blocking};
+use quorate_base::host::{Host as _, Real, interface_of, run_blocking, sleep_to_tick};
 use quorate_base::log::{info, warn};
 use quorate_base::types::WarningCode;
 use quorate_config::{ApiPlace, Config};
@@ -93,7 +93,7 @@ pub(crate) async fn settings_after_move(
     let mut reported = String::new();
     let mut surveys = Surveys::new();
     loop {
-        tokio::time::sleep(TICK).await;
+        sleep_to_tick(TICK).await;
         if !warnings.now().contains_key(&WarningCode::AddressGone) {
             surveys.update(|| Real.addresses());
             continue;

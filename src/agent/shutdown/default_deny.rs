@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_api::warnings::TICK;
 use quorate_base::acl::DefaultPolicy;
-use quorate_base::host::every;
+use quorate_base::host::sleep_to_tick;
 use quorate_base::log::warn;
 use quorate_base::types::{Warning, WarningCode};
 use quorate_raft::Status;
@@ -17,10 +17,8 @@ use crate::error::{AgentError, End};
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(components: Arc<Components>) {
-    let mut tick = every(TICK);
-    tick.reset();
     loop {
-        tick.tick().await;
+        sleep_to_tick(TICK).await;
         compare_policies(&components).await;
     }
 }

@@ -53,10 +53,8 @@ pub fn as_client<F: Future>(client: F) -> TokioContext<F> {
 /// would halve the rate of large reads.
 #[expect(clippy::infinite_loop, reason = "it ends with the process")]
 async fn return_free_pages() {
-    let mut tick = quorate_base::host::every(std::time::Duration::from_secs(10));
-    tick.reset();
     loop {
-        tick.tick().await;
+        quorate_base::host::sleep_to_tick(std::time::Duration::from_secs(10)).await;
         mimalloc::collect(true);
     }
 }

@@ -7,19 +7,16 @@ use quorate_api::fleet::REPORT_INTERVAL;
 use quorate_api::warnings::TICK;
 use quorate_api::{AccessControl as _, ErrorKind, NodeError, Resolution};
 use quorate_base::acl::{ApiCaller, Level, Resource, Rule, Secret, TokenSetting};
-use quorate_base::host::every;
+use quorate_base::host::sleep_to_tick;
 use quorate_base::types::{Reason, Warning, WarningCode, join_with, short_list};
-use tokio::time::sleep;
 
 use crate::components::Components;
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(components: Arc<Components>) {
-    let mut tick = every(TICK);
-    tick.reset();
     loop {
-        tick.tick().await;
+        sleep_to_tick(TICK).await;
         let warnings = &components.why.warnings;
         if let Ok(warning) = Box::pin(sync_denied(&components)).await {
             warnings.set(WarningCode::AclSyncDenied, warning);
@@ -88,7 +85,7 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
     let mut unknown: HashSet<Secret> = HashSet::new();
     let mut count = 1;
     loop {
-        sleep(REPORT_INTERVAL.at(components.peers.fleet().saturating_mul(count))).await;
+        sleep_to_tick(REPORT_INTERVAL.at(components.peers.fleet().saturating_mul(count))).await;
         let default = access.tokens.now().default.clone();
         let mut in_use = components.services.tokens_in_use();
         in_use.extend(default.map(|token| ("acl.tokens.default".to_owned(), token)));

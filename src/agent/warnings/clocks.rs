@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::warnings::PROBE_INTERVAL;
-use quorate_base::host::CLOCK_TOLERANCE_MS;
+use quorate_base::host::{CLOCK_TOLERANCE_MS, sleep_to_tick};
 use quorate_base::log::warn;
 use quorate_base::types::short_list;
 use quorate_base::types::{Warning, WarningCode};
 use quorate_raft::Status;
 use quorate_server::protocol::{Time, call};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::components::Components;
 
@@ -45,7 +45,7 @@ pub(crate) async fn run(components: Arc<Components>) {
             }
             due = Instant::now() + CLIENT_EVERY.mul_f64(rand::random_range(0.75..=1.0));
         }
-        sleep(PROBE_INTERVAL).await;
+        sleep_to_tick(PROBE_INTERVAL).await;
     }
 }
 

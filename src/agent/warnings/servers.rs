@@ -6,9 +6,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_api::warnings::PROBE_INTERVAL;
 use quorate_autojoin::peers::{Probe, Question};
+use quorate_base::host::sleep_to_tick;
 use quorate_base::types::{FleetInterval, Warning, WarningCode, short_list};
 use quorate_gossip::members::other_servers;
-use tokio::time::sleep;
+use tokio::time::Instant;
 
 use crate::components::Components;
 use crate::peers::loses_large;
@@ -21,6 +22,9 @@ const LARGE_EVERY: FleetInterval = FleetInterval {
     least: PROBE_INTERVAL,
     per_second: 200,
 };
+/// A server keeps the connections for these requests this long, because their TLS handshakes would be
+/// a large part of its idle work. New ones show whether the servers still accept each other.
+const CONNECTIONS_KEPT: Duration = Duration::from_secs(30);
 /// A client sends one only in every so many intervals (5 min), because there may be thousands. It
 /// uses every interval while it warns.
 const CLIENT_INTERVALS: u8 = 60;
@@ -56,7 +60,7 @@ impl ClientSchedule {
 pub(super) async fn ask_reasons(components: &Components) {
     let own = components.gossip.own().node_id;
     while let Some(raft) = components.raft() {
-        sleep(ASK_EVERY).await;
+        sleep_to_tick(ASK_EVERY).await;
         let (members, leader) = (components.gossip.servers(), raft.status().leader);
         let has_cluster = components.membership.cluster().is_some();
         let asked = other_servers(&members, own).filter_map(|member| {
@@ -88,6 +92,9 @@ pub(super) async fn ask_reasons(components: &Components) {
 pub(super) async fn send_large(components: &Components) {
     let own = components.gossip.own();
     let (mut schedule, mut is_raised) = (ClientSchedule::default(), false);
+    // A lost packet blocks everything behind it, so no other request may use these connections.
+    let new_pool = || components.router.pool().sibling();
+    let (mut kept, mut kept_since) = (new_pool(), Instant::now());
     loop {
         let pause = if own.server().is_some() {
             LARGE_EVERY.least
@@ -95,20 +102,23 @@ pub(super) async fn send_large(components: &Components) {
             let jitter = rand::random_range(0.75..=1.0);
             LARGE_EVERY.at(components.peers.fleet()).mul_f64(jitter)
         };
-        sleep(pause).await;
+        sleep_to_tick(pause).await;
         let is_due = schedule.tick(components.peers.write_timeouts() > 0);
         if own.server().is_none() && !is_due && !is_raised {
             continue;
         }
         let members = components.gossip.servers();
+        let pool = &kept;
         let probes = other_servers(&members, own.node_id).map(|member| async move {
             let addr = member.says.server()?.rpc_addr;
-            let is_lost = loses_large(components.router.pool(), addr).await
-                && loses_large(components.router.pool(), addr).await;
+            let is_lost = loses_large(pool, addr).await && loses_large(&new_pool(), addr).await;
             is_lost.then(|| member.says.name.to_string())
         });
         let lost: BTreeSet<String> = join_all(probes).await.into_iter().flatten().collect();
         is_raised = !lost.is_empty();
+        if is_raised || own.server().is_none() || kept_since.elapsed() >= CONNECTIONS_KEPT {
+            (kept, kept_since) = (new_pool(), Instant::now());
+        }
         let warning = is_raised.then(|| {
             let (name, lost) = (&own.name, short_list(lost));
             Warning::new(

@@ -55,7 +55,7 @@ pub use regular::open_regular;
 pub use sockets::listening_sockets;
 pub use stream::{Allowance, Counter, Hashed, chunked};
 pub use sync_times::SyncTimes;
-pub use timer::every;
+pub use timer::{every, sleep_to_tick};
 pub use whole_file::{create_file, replace_file};
 
 /// The computer that an agent runs on.

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use quorate_base::host::{OldestFirst, Refused, lock};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// A quarter of the connections is kept from clients, but at most this many. A server needs four
+/// A quarter of the connections is kept from clients, but at most this many. A server needs five
 /// for each other server.
 const RESERVE_MAX: usize = 512;
 

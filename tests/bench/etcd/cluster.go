@@ -49,10 +49,13 @@ func newCluster(program program) *cluster {
 	return &cluster{program: program, dir: must(os.MkdirTemp("", "bench"))}
 }
 
-// addresses returns loopback addresses that no other run uses.
+var usedAddresses int
+
+// addresses returns loopback addresses that no other running cluster uses.
 func addresses(count int) (hosts []string) {
-	for n := range count {
-		hosts = append(hosts, fmt.Sprintf("127.99.%d.%d", os.Getpid()%256, n+1))
+	for range count {
+		hosts = append(hosts, fmt.Sprintf("127.99.%d.%d", os.Getpid()%256, usedAddresses%250+1))
+		usedAddresses++
 	}
 	return hosts
 }

@@ -204,12 +204,13 @@ func (l *lab) timeRestart(row string, size int, key string) {
 	awaitCall(l.agent, l.server, "GET", "kv/"+key, "")
 	pid := l.processes[0].Process.Pid
 	l.figures[row] = figure{size, processCPU(pid).Seconds() * 1e3}
-	l.figures[row+": peak memory, MiB"] = figure{size, peakMiB(pid)}
+	l.figures[row+": peak memory, MiB"] = figure{size, statusMiB(pid, "VmHWM:")}
 	awaitCall(l.agent, l.client, "GET", "kv/"+key, "")
 }
 
-func peakMiB(pid int) (kib float64) {
-	_, rest, _ := strings.Cut(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)))), "VmHWM:")
+// statusMiB reads one of the sizes in the status of a process.
+func statusMiB(pid int, field string) (kib float64) {
+	_, rest, _ := strings.Cut(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)))), field)
 	must(fmt.Sscan(rest, &kib))
 	return kib / 1024
 }

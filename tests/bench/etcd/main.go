@@ -64,6 +64,8 @@ var (
 
 	timesFeatures = flag.Bool("features", false, "time every feature instead of the rates; needs -consul")
 	seed          = flag.Uint64("seed", 1, "the seed of the inputs for -features")
+
+	idleTime = flag.Duration("idle", 0, "measure idle agents for this long, side by side, instead of the rates")
 )
 
 func main() {
@@ -77,6 +79,10 @@ func main() {
 	}
 	if *timesFeatures {
 		compareFeatures(agents)
+		return
+	}
+	if *idleTime > 0 {
+		compareIdle(agents)
 		return
 	}
 	compare(agents, startSecured, securedRows)

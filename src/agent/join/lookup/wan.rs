@@ -14,9 +14,10 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::join::{Action, Engine, Event, Policy, SourceId, Token};
+use quorate_base::host::every;
 use quorate_base::types::{Address, Warning, WarningCode, short_list};
 use quorate_config::Config;
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio::time::sleep;
 
 use super::Lookup;
 use crate::join::files::Files;
@@ -67,8 +68,7 @@ impl WanLookup {
         if self.engine.sources().is_empty() {
             return;
         }
-        let mut ticks = interval(Duration::from_secs(1));
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = every(Duration::from_secs(1));
         self.handle(Event::LeaderKnown);
         self.handle(Event::Started);
         let mut before = (false, false);

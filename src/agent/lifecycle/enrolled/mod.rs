@@ -9,13 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::acl::{ApiCaller, Authorizer, Grant, Secret};
+use quorate_base::host::sleep_to_tick;
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Fault;
 use quorate_base::types::{ErrorKind, NodeId, NodeName, chain};
 use quorate_enrol::{Backoff, JoinFailure, Joiner};
 use quorate_gossip::members::alive_servers;
 use quorate_server::protocol::call;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::access::tokens::Inherited;
 use crate::components::Components;
@@ -99,7 +100,7 @@ impl CredentialRenewer {
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     pub(super) async fn run(mut self) {
         loop {
-            sleep(INTERVAL.mul_f64(rand::random_range(0.5..1.0))).await;
+            sleep_to_tick(INTERVAL.mul_f64(rand::random_range(0.5..1.0))).await;
             if self.is_served() {
                 Box::pin(self.ask_for_rights()).await;
                 Box::pin(self.ask_for_changes()).await;

@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use quorate_base::datadir::DataDir;
+use quorate_base::host::sleep_to_tick;
 use quorate_base::log::{error, info, warn};
 use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls, TlsError};
 use quorate_base::types::Reason;
@@ -232,7 +233,10 @@ impl SecretRenewer {
         };
         let relay = async {
             let mut mismatches = 0;
-            while !matches!(timeout(POLL_INTERVAL, found.changed()).await, Ok(Err(_))) {
+            while tokio::select! {
+                changed = found.changed() => changed.is_ok(),
+                () = sleep_to_tick(POLL_INTERVAL) => true,
+            } {
                 let mut evidence = found.borrow_and_update().clone();
                 if self.has_secret {
                     let before =

@@ -17,7 +17,7 @@ use quorate_autojoin::peers::datacenters::{
     Contact, ExchangeFailure, ExchangeFailureKind, Listed, Stored, Table,
 };
 use quorate_base::datadir::{DataDir, DataDirError};
-use quorate_base::host::{Host, lock};
+use quorate_base::host::{Host, every, lock, sleep_to_tick};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Tls;
 use quorate_base::types::{
@@ -30,7 +30,7 @@ use quorate_gossip::{Gossip, Trust};
 use quorate_server::rpc::Pool;
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, sleep};
 
 use crate::membership::cluster_id::Membership;
 use crate::tasks::publish;
@@ -368,7 +368,7 @@ impl Datacenters {
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     pub(crate) async fn keep_stored(self: Arc<Self>) {
         loop {
-            sleep(ROUND).await;
+            sleep_to_tick(ROUND).await;
             if let Err(error) = self.store().await {
                 warn!(target: "agent", error = %chain(&error), "cannot store the table of datacenters");
                 sleep(STORE_RETRY).await;
@@ -379,8 +379,7 @@ impl Datacenters {
     /// Probes until the agent stops. A server that knows no other datacenter asks the other servers of
     /// its cluster when it starts, and then sends nothing.
     pub(crate) async fn run(self: Arc<Self>, warnings: Warnings) {
-        let mut rounds = interval(ROUND);
-        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut rounds = every(ROUND);
         let mut probes: FuturesUnordered<BoxFuture<'_, ()>> = FuturesUnordered::new();
         let mut names = BTreeSet::new();
         loop {

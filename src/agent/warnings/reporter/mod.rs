@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::fleet::{NodeReport, REPORT_INTERVAL};
+use quorate_base::host::sleep_to_tick;
 use quorate_base::types::{FleetInterval, ListedWarning, Reason, WarningCode};
 use quorate_server::protocol::call;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::components::Components;
 use crate::status::Why;
@@ -37,7 +38,7 @@ pub(crate) async fn run(components: Arc<Components>) {
         } else {
             components.peers.fleet()
         };
-        sleep(
+        sleep_to_tick(
             CHANGE_INTERVAL
                 .at(fleet)
                 .mul_f64(rand::random_range(0.5..1.0)),

@@ -11,7 +11,7 @@ use ecow::EcoString;
 use futures_util::future::BoxFuture;
 use quorate_api::{NodeError, ROW_BYTES, Replication, ReplicationStatus, Workers};
 use quorate_base::acl::{ApiCaller, Pass, Secret};
-use quorate_base::host::lock;
+use quorate_base::host::{lock, sleep_to_tick};
 use quorate_base::log::info;
 use quorate_base::telemetry::series;
 use quorate_base::types::{ClusterId, Warning, WarningCode, short_list};
@@ -30,7 +30,7 @@ use crate::serve::writes::Writes;
 
 /// How many jobs wait for a round, and so how many unknown tokens one pull names.
 const JOBS_MAX: usize = 1_024;
-/// The pause after each round. Unknown tokens cost the primary at most 100 pulls a second.
+/// The pause after a round with jobs. Unknown tokens cost the primary at most 100 pulls a second.
 const SPACING: Duration = Duration::from_millis(10);
 /// The pause between two whole copies that no request waits for.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -397,12 +397,17 @@ impl Replica {
                 Some(true) => due = Box::pin(self.due(None, not_before)),
                 None => {
                     let watch = Box::pin(self.round(&secrets, accepted)).await;
-                    not_before = Instant::now() + if watch.is_some() { PAUSE } else { RETRY };
+                    not_before = match watch {
+                        Some(_) => Instant::now() + PAUSE,
+                        None => sleep_to_tick(RETRY).deadline(),
+                    };
                     due = Box::pin(self.due(watch, not_before));
                 }
             }
-            drop(jobs);
-            sleep(SPACING).await;
+            if !jobs.is_empty() {
+                drop(jobs);
+                sleep(SPACING).await;
+            }
         }
     }
 
@@ -412,7 +417,7 @@ impl Replica {
         let Some(watch) = watch else { return };
         let outdated = async {
             while self.leads() && self.token() == watch.token {
-                sleep(RETRY).await;
+                sleep_to_tick(RETRY).await;
             }
         };
         let changed = async {
