@@ -34,7 +34,7 @@ pub use inquiry::Inquiry;
 pub use machine_list::{MachineList, RunningMachine};
 use paced::Paced;
 pub use paced::Turn;
-pub use provider_list::ProviderList;
+pub use provider_list::{ProviderList, ips};
 pub use quorate_autojoin::join::Asker;
 pub use verdict::{CONFIRMATION, Observation, Verdict, Witness};
 

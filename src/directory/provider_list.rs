@@ -158,13 +158,17 @@ impl ProviderList {
         machine: RunningMachine,
     ) -> (RunningMachine, Vec<IpAddr>) {
         let answer = lookup(name, &self.io).boxed().await;
-        let contacts = answer.unwrap_or_default().contacts.into_iter();
-        let addresses = contacts.filter_map(|contact| match contact.host {
-            Host::Ip(ip) => Some(ip),
-            Host::Name(_) => None,
-        });
-        (machine, addresses.collect())
+        (machine, ips(&answer.unwrap_or_default()).collect())
     }
+}
+
+/// The addresses in an answer, without its host names.
+pub fn ips(answer: &Answer) -> impl Iterator<Item = IpAddr> {
+    let contacts = answer.contacts.iter();
+    contacts.filter_map(|contact| match contact.host {
+        Host::Ip(ip) => Some(ip),
+        Host::Name(_) => None,
+    })
 }
 
 /// A text of the provider, if it is fit for records and messages.

@@ -95,6 +95,15 @@ impl Issuer {
         }
     }
 
+    /// Writes a change for an operator, to whom the state's refusal is an error.
+    pub(super) async fn write(
+        &self,
+        server: &impl Server,
+        change: Change,
+    ) -> Result<Value, NodeError> {
+        done(self.change(server, change).await?)
+    }
+
     pub(super) async fn rotate_ca(&self, server: &impl Server) -> Result<Value, NodeError> {
         let rotated = done(self.add_ca(server, false).await?)?;
         self.active_ca(server).await.map(|_linked| rotated)
@@ -118,7 +127,7 @@ impl Issuer {
                  any disk that was enrolled with it",
             ));
         }
-        let revoked = done(self.change(server, Change::Revoke(name.to_owned())).await?)?;
+        let revoked = self.write(server, Change::Revoke(name.to_owned())).await?;
         self.deregister_revoked(server).await?;
         server.reach_live_servers().await?;
         Ok(revoked)
@@ -133,10 +142,8 @@ impl Issuer {
                 .parse()
                 .map_err(|_invalid| invalid("that is no valid node name"))?;
             let revoking = Replacement::revoking(name, self.clock.now_ms());
-            done(
-                self.change(server, Change::Replace(Box::new(revoking)))
-                    .await?,
-            )?;
+            self.write(server, Change::Replace(Box::new(revoking)))
+                .await?;
         }
         self.revoke(server, name).await
     }
@@ -171,7 +178,7 @@ impl Issuer {
         let freeing = freeing.ok_or_else(|| invalid("the record was changed meanwhile"))?;
         let renamed = json!(freeing.admission.record.name);
         let change = Change::Replace(Box::new(freeing));
-        done(self.change(server, change).await?).map(|_| renamed)
+        self.write(server, change).await.map(|_| renamed)
     }
 
     fn nodes(&self) -> Value {
@@ -180,7 +187,8 @@ impl Issuer {
             self.server_cas(),
             self.policy.current(),
         );
-        let show = |(record, rights): (&Record, NodeRights)| {
+        let show = |record: &Record| {
+            let rights = policy.rule_set.most_rights(&state, record);
             let (name, contact) = (record.name.as_str(), state.contact(record.name.as_str()));
             let address = self
                 .running_address(name)
@@ -218,7 +226,7 @@ impl Issuer {
                 "Problem": warning.map(|warning| warning.line),
             })
         };
-        self.grants(&state).into_iter().map(show).collect()
+        state.enrolment().records().map(show).collect()
     }
 
     /// Forgets some of the nodes that do not run, and returns their names. Revocations stay.
@@ -277,7 +285,7 @@ impl Issuer {
         let state = self.raft.shared_state();
         let found = self.tokens(&state).find(|(digest, _)| id_of(digest) == id);
         let (digest, _) = found.ok_or_else(|| invalid("no join token has this id"))?;
-        done(self.change(server, Change::DeleteToken(*digest)).await?)
+        self.write(server, Change::DeleteToken(*digest)).await
     }
 
     async fn create_token(
@@ -303,7 +311,7 @@ impl Issuer {
             Some(rights) => Change::AddGrantingToken(digest, token, rights.clone()),
             None => Change::AddToken(digest, token),
         };
-        done(self.change(server, change).await?)?;
+        self.write(server, change).await?;
         if let Some(fields) = shown.as_object_mut() {
             fields.insert("Token".to_owned(), text.reveal().into());
         }
@@ -336,7 +344,7 @@ pub(super) fn invalid(reason: &str) -> NodeError {
     NodeError::Invalid(reason.to_owned())
 }
 
-pub(super) fn done(applied: Applied) -> Result<Value, NodeError> {
+fn done(applied: Applied) -> Result<Value, NodeError> {
     match applied {
         Applied::Refused(reason) => Err(NodeError::Invalid(reason)),
         _ => Ok(Value::Bool(true)),

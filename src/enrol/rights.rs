@@ -41,7 +41,7 @@ impl RuleSet {
     }
 
     /// The most that a node is granted.
-    fn most_rights(&self, state: &State, record: &Record) -> NodeRights {
+    pub(super) fn most_rights(&self, state: &State, record: &Record) -> NodeRights {
         let known = self.rights_of(state, record);
         known.unwrap_or_else(|| self.common_rights(record))
     }
@@ -164,15 +164,6 @@ impl Issuer {
         links(&state, &rights.unwrap_or_default(), record, &datacenter)
     }
 
-    /// Each record, with the most that its node is granted.
-    pub(super) fn grants<'a>(&self, state: &'a State) -> Vec<(&'a Record, NodeRights)> {
-        let policy = self.policy.current();
-        let records = state.enrolment().records();
-        records
-            .map(|record| (record, policy.rule_set.most_rights(state, record)))
-            .collect()
-    }
-
     /// The records of the running nodes for which `is_wanted` holds, by name.
     pub(super) fn running<'a>(
         &self,
@@ -200,19 +191,15 @@ impl Issuer {
         let state = self.raft.shared_state();
         let policy = self.policy.current();
         let (now, next) = (&earlier.rule_set, &policy.rule_set);
+        let has_lost =
+            |before: &[String], after: &[String]| before.iter().any(|name| !after.contains(name));
         let reduced = self.running(&state, |record| {
             let before = now.most_rights(&state, record);
             let after = next.most_rights(&state, record);
             (next.lacks_rule(record) && !now.lacks_rule(record))
                 || (before.dns && !after.dns)
-                || before
-                    .services
-                    .iter()
-                    .any(|name| !after.services.contains(name))
-                || before
-                    .policies
-                    .iter()
-                    .any(|name| !after.policies.contains(name))
+                || has_lost(&before.services, &after.services)
+                || has_lost(&before.policies, &after.policies)
         });
         reduced.len()
     }

@@ -9,7 +9,6 @@ use quorate_state::enrolment::{Change, Group, Milestone, RotationNote};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::admin::done;
 use super::{Issuer, Server};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,10 +53,8 @@ impl Issuer {
                     secrets: vec![rand::random()],
                     ..group.clone()
                 };
-                done(
-                    self.change(server, Change::SetGroup(name.clone(), Some(group)))
-                        .await?,
-                )?;
+                self.write(server, Change::SetGroup(name.clone(), Some(group)))
+                    .await?;
             }
         }
         self.note(server, Milestone::TokensReplaced).await.map(drop)
@@ -96,6 +93,6 @@ impl Issuer {
             is_after_theft: secret.previous_was_stolen,
             reached,
         };
-        done(self.change(server, Change::NoteRotation(note)).await?)
+        self.write(server, Change::NoteRotation(note)).await
     }
 }

@@ -6,7 +6,7 @@ use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::tls::{Issued, Tls, sha256};
-use quorate_base::types::{NodeId, NodeName, Warning};
+use quorate_base::types::{NodeId, NodeName, Warning, chain};
 use quorate_config::{Config, ProofKind};
 use quorate_gossip::{Key, Keys};
 use quorate_state::enrolment::{CAS_MAX, ListedMachine, Method};
@@ -146,7 +146,7 @@ impl StoredCredentials {
         let load = |dir: &DataDir| -> Result<[Option<Stored>; 2], DataDirError> {
             Ok([dir.load(RECORD)?, dir.load(NEXT_RECORD)?])
         };
-        let [last, next] = dir.work(load).await.map_err(|error| describe(&error))?;
+        let [last, next] = dir.work(load).await.map_err(|error| chain(&error))?;
         let name = &config.node_name;
         let mut own = next.iter().chain(&last).filter(|it| it.name.is_same(name));
         let mut stored = match own.next() {
@@ -245,7 +245,7 @@ impl StoredCredentials {
     pub async fn give_up_key(&self) -> Result<(), String> {
         let next = Stored::with_new_key(&lock(&self.now).name)?;
         let written = self.dir.work(move |dir| dir.store(NEXT_RECORD, &next));
-        written.await.map_err(|error| describe(&error))
+        written.await.map_err(|error| chain(&error))
     }
 
     /// Stores and uses a new grant. `node_id` is stored with it if a new name has brought that id.
@@ -275,7 +275,7 @@ impl StoredCredentials {
         });
         // On a full disk the agent runs with what it has, and enrols again after a restart.
         if let Err(error) = written.await {
-            warn!(target: "agent", error = describe(&error), "cannot store the certificate");
+            warn!(target: "agent", error = chain(&error), "cannot store the certificate");
         }
         self.apply(stored)
     }
@@ -309,7 +309,7 @@ impl StoredCredentials {
 
     async fn store_or_warn(&self, record: &'static str, value: impl Serialize + Send + 'static) {
         if let Err(error) = self.dir.work(move |dir| dir.store(record, &value)).await {
-            warn!(target: "agent", error = describe(&error), "cannot store the enrolment's context");
+            warn!(target: "agent", error = chain(&error), "cannot store the enrolment's context");
         }
     }
 
@@ -331,12 +331,6 @@ impl StoredCredentials {
         *lock(&self.now) = stored;
         Ok(())
     }
-}
-
-/// An error with its cause, such as the missing permission.
-fn describe(error: &DataDirError) -> String {
-    let cause = std::error::Error::source(error);
-    cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }
 
 #[cfg(test)]

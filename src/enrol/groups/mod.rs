@@ -21,7 +21,7 @@ use quorate_config::JoinRule;
 use quorate_state::enrolment::{Change, Digest, Group, Record};
 use serde_json::{Value, json};
 
-use super::admin::{done, invalid};
+use super::admin::invalid;
 use super::{Issuer, Server};
 use edit::Edit;
 pub(super) use rule::rule_of;
@@ -68,7 +68,7 @@ impl Issuer {
         let is_changed = old != Some(&group);
         if is_changed {
             let change = Change::SetGroup(name.to_owned(), Some(group.clone()));
-            done(self.change(server, change).await?)?;
+            self.write(server, change).await?;
             info!(target: "agent.server", group = name, "stored a group");
         }
 
@@ -148,10 +148,8 @@ impl Issuer {
             ));
         };
         let shown = self.show_stored(name, group, &self.counts());
-        done(
-            self.change(server, Change::SetGroup(name.to_owned(), None))
-                .await?,
-        )?;
+        self.write(server, Change::SetGroup(name.to_owned(), None))
+            .await?;
         info!(target: "agent.server", group = name, "deleted a group");
         Ok(shown)
     }

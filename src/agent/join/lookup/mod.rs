@@ -19,7 +19,7 @@ use quorate_autojoin::why::Gap;
 use quorate_base::host::lock;
 use quorate_base::types::{Address, chain};
 use quorate_config::{DnsConfig, Mode};
-use quorate_directory::{Asker, Directory};
+use quorate_directory::{Asker, Directory, ips};
 use quorate_providers::internal::{DnsError, plugins, redact};
 use quorate_providers::{Answer, Contact, Host, Kind, Notes, Query, ResolveError, Retry, Secret};
 use tokio::time::timeout;
@@ -415,16 +415,6 @@ fn hosts(answer: &Answer) -> HostList {
     contacts
         .map(|contact| (contact.host.clone(), contact.port))
         .collect()
-}
-
-fn ips(answer: &Answer) -> impl Iterator<Item = IpAddr> {
-    answer
-        .contacts
-        .iter()
-        .filter_map(|contact| match contact.host {
-            Host::Ip(ip) => Some(ip),
-            Host::Name(_) => None,
-        })
 }
 
 fn explain(error: &ResolveError) -> Unresolved {
