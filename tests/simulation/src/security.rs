@@ -39,6 +39,7 @@ struct Files {
     is_by_hand: bool,
     /// The token that the operator uses.
     management_token: Mutex<String>,
+    image_digest: OnceLock<String>,
 }
 
 /// What a client enrols with. Clones share the settings.
@@ -66,6 +67,7 @@ impl Security {
             platform: Arc::new(Platform::new()),
             is_by_hand,
             management_token: Mutex::default(),
+            image_digest: OnceLock::new(),
         };
         let key = files.platform.public_key_pem();
         let security = Self::with_files(Arc::new(files), join_tokens);
@@ -140,7 +142,7 @@ impl Security {
                 None => format!("--join-token={}", self.take_join_token()?),
                 Some(_) if self.files.is_by_hand => self.client_settings_by_hand(),
                 Some(_) => {
-                    let digest = self.show("ca-digest");
+                    let digest = self.image_digest();
                     format!(r#"--hcl=secure_join {{ ca_digest = "{digest}", platform = "gce" }}"#)
                 }
             };

@@ -25,8 +25,16 @@ impl Security {
 
     /// The running servers notice the new file.
     pub fn rotate(&self) {
+        self.image_digest();
         Clock::default().enter();
         self.secure_join(&["rotate"]);
+    }
+
+    /// The `ca_digest` in the clients' image. As the manual says, a rotation leaves the image alone. The
+    /// new digest would fit no server until all have read the new file.
+    pub(super) fn image_digest(&self) -> &str {
+        let first = || self.show("ca-digest");
+        self.files.image_digest.get_or_init(first)
     }
 
     /// Makes the operator use the management token that the file has now.
