@@ -8,13 +8,17 @@ use std::net::SocketAddr;
 
 use quorate_base::datadir::Reset;
 use quorate_base::tls::Tls;
-use quorate_base::types::{Announcement, MemberStatus, Reason, Warning, short_list};
+use quorate_base::types::{Announcement, ClusterId, MemberStatus, Reason, Warning, short_list};
 use quorate_gossip::members::alive_servers;
 use quorate_gossip::{ConflictKind, Roster, SeenConflict};
 
 use super::issuer;
 use crate::components::Components;
 use crate::membership::conflicts::{FRESH, TLS_FRESH};
+
+const REPLACE: &str = "quorate operator raft replace-cluster";
+const TWO_CLUSTERS: &str =
+    "If two clusters are intended, give each its own tag or list in `retry_join`.";
 
 /// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
 pub(super) fn held_clients(components: &Components) -> Option<Warning> {
@@ -84,49 +88,76 @@ fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) 
         "{other} at {} belongs to another cluster, {theirs}",
         other.addr
     );
-    if components.membership.predecessors().clients_follow(theirs) == Some(true) {
-        let advice = format!(
-            "This cluster is already named as its successor, so its clients follow, and this warning \
-             ends by itself. Only if one of its servers still runs, go there, {}.",
+    let advice = match own.server() {
+        Some(role) => {
+            let may_start_alone = role.bootstrap || role.expect == Some(1);
+            advice_for_server(components, ours, theirs, may_start_alone)
+        }
+        None => advice_for_client(ours, theirs),
+    };
+    Some(Warning::new(line, advice))
+}
+
+/// Whether `other` is a later cluster of `own`'s lineage, or a fork with the same number.
+fn has_caught_up(other: ClusterId, own: ClusterId) -> bool {
+    other.successor(0).succeeds(own)
+}
+
+fn advice_for_client(ours: ClusterId, theirs: ClusterId) -> String {
+    if has_caught_up(ours, theirs) {
+        return format!(
+            "That cluster lacks the writes of this client's, so this client stays out. If its servers \
+             have restored an outdated store, `quorate status` there has the remedy. If one of its old \
+             servers has returned, go there, {}.",
             Reset::ELSEWHERE
         );
-        return Some(Warning::new(line, advice));
     }
-    if components.membership.predecessors().contains(theirs) {
-        let advice = "This cluster is named as its successor, and holds its clients until the backup \
-                      is restored. See the warning clients-held or restore-waiting.";
-        return Some(Warning::new(line, advice));
-    }
-    let reset = components.dir.reset_advice();
-    if own
-        .server()
-        .is_some_and(|role| role.bootstrap || role.expect == Some(1))
-    {
-        let advice = format!(
+    format!(
+        "{TWO_CLUSTERS} If that cluster replaces this one, this client follows once its own has no \
+         leader; unless a recovery has done so, run `{REPLACE} {ours}` on its server."
+    )
+}
+
+fn advice_for_server(
+    components: &Components,
+    ours: ClusterId,
+    theirs: ClusterId,
+    may_start_alone: bool,
+) -> String {
+    let (reset, elsewhere) = (components.dir.reset_advice(), Reset::ELSEWHERE);
+    let predecessors = components.membership.predecessors();
+    match predecessors.clients_follow(theirs) {
+        Some(true) => format!(
+            "This cluster is already named as its successor, so its clients follow, and this warning \
+             ends by itself. Only if one of its servers still runs, go there, {elsewhere}."
+        ),
+        Some(false) => "This cluster is named as its successor, and holds its clients until the \
+            backup is restored. See the warning clients-held or restore-waiting."
+            .to_owned(),
+        None if has_caught_up(theirs, ours) => format!(
+            "That cluster has continued this one's history elsewhere, so this server's data is outdated. \
+             If the servers have restored an old copy of the store, give all of them the right \
+             backup.url first. To go on with that cluster's data, on each server of this one: {reset}. \
+             Only to give up that cluster's writes, run `{REPLACE} {theirs}` here."
+        ),
+        None if components.membership.strays.contains(&theirs) => format!(
+            "The store does not know that cluster, so its clients stay out. Correct their `retry_join`, \
+             or let them in with `{REPLACE} {theirs}` here. If it had the newer data, correct backup.url."
+        ),
+        // A successor was created on purpose.
+        None if may_start_alone && predecessors.latest().is_none() => format!(
             "Each server with `-bootstrap` or `bootstrap_expect = 1` may create a cluster of its own. \
              If two clusters are intended, give each its own tag or list in `retry_join`. If one is, \
              only one server's data can stay: keep that server, and on each other one set \
-             `bootstrap_expect` to the number of servers, {reset}. \
-             If that cluster is lost, and this one replaces it, run `quorate operator raft \
-             replace-cluster {theirs}` here."
-        );
-        return Some(Warning::new(line, advice));
-    }
-    let command = "quorate operator raft replace-cluster";
-    let after_recovery = match own.server() {
-        Some(_) => format!(
-            "Run `quorate info` on that agent. If it lists {ours} under `replaces`, as after a \
-             recovery, this server's data is outdated: {reset}. \
-             If instead this cluster replaces that one, run `{command} {theirs}` here: its clients \
-             then follow and lose sight of its data."
+             `bootstrap_expect` to the number of servers, {elsewhere}. \
+             If that cluster is lost, and this one replaces it, run `{REPLACE} {theirs}` here."
         ),
-        None => format!("If that cluster replaces this one, run `{command} {ours}` on its server."),
-    };
-    let advice = format!(
-        "If two clusters are intended, give each its own tag or list in `retry_join`. Otherwise one \
-         may replace the other. {after_recovery}"
-    );
-    Some(Warning::new(line, advice))
+        None => format!(
+            "{TWO_CLUSTERS} If this cluster replaces that one, run `{REPLACE} {theirs}` here: its \
+             clients then follow and lose sight of its data. Only if `quorate info` on that agent lists \
+             {ours} under `replaces`, as after a recovery, this server's data is outdated: {reset}."
+        ),
+    }
 }
 
 /// A server's join source leads to another datacenter. Enough servers with the same wrong
@@ -168,13 +199,18 @@ fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
 
 fn enrolling_stranger(components: &Components) -> Option<Warning> {
     let theirs = issuer(components)?.other_cluster(FRESH)?;
+    let advice = match components.membership.cluster() {
+        Some(ours) if has_caught_up(theirs, ours) => {
+            advice_for_server(components, ours, theirs, false)
+        }
+        _ => format!(
+            "If this cluster replaces that one, run `{REPLACE} {theirs}` here. Otherwise correct that \
+             client's join addresses; the leader's log names it."
+        ),
+    };
     Some(Warning::new(
         format!("a client that asks to enrol says that it belongs to another cluster, {theirs}"),
-        format!(
-            "If this cluster replaces that one, run `quorate operator raft replace-cluster \
-             {theirs}` here. Otherwise correct that client's join addresses; the leader's log \
-             names it."
-        ),
+        advice,
     ))
 }
 
@@ -296,4 +332,18 @@ pub(super) fn ca_expiring(components: &Components) -> Option<Warning> {
                   `ca_file`. A secret file gets a new CA from `quorate secure-join rotate`. \
                   Agents go on trusting an expired CA, but other programs refuse it.";
     Some(Warning::new(line, advice))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_does_not_expect_an_earlier_or_forked_cluster_to_follow() {
+        let first = ClusterId::random(1);
+        let [ours, fork] = [0, u128::MAX].map(|random| first.successor(random));
+        let others = [first, fork, ours.successor(0), ClusterId::random(2)];
+        let stays_out = others.map(|theirs| advice_for_client(ours, theirs).contains("stays out"));
+        assert_eq!(stays_out, [true, true, false, false]);
+    }
 }
