@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use quorate_base::acl::Secret;
 use quorate_base::host::{lock, run_blocking};
-use quorate_base::types::{NodeId, Warning, chain};
+use quorate_base::types::{NodeId, Reason, Warning, chain};
 use quorate_config::{JoinSource, TokenRule};
 use quorate_directory::{Directory, MachineList};
 use quorate_providers::internal::plugins;
-use quorate_providers::{Query, ResolveError};
+use quorate_providers::{Kind, Query, ResolveError};
 use tokio::time::Instant;
 
 /// When a reader should come back if its rule has no valid query.
@@ -160,6 +160,9 @@ impl Inventory {
 
 /// The provider's error, with its own remedy if it has one.
 fn trouble(error: &ResolveError) -> Warning {
+    if error.kind() == Kind::Throttled {
+        return Warning::new(chain(error), Reason::Throttled.advice());
+    }
     let own = error.remedy().map(|own| format!("On the servers: {own} "));
     Warning::new(chain(error), own.unwrap_or_default() + REMEDY)
 }
