@@ -119,7 +119,8 @@ impl Joiner {
 
     async fn has_new_claim(&self) -> bool {
         let token = self.client.join_token().await.ok().flatten();
-        self.client.kind == ProofKind::JoinToken
+        // Those two prove a machine, and the record has to name the one that has this disk now.
+        matches!(self.client.kind, ProofKind::JoinToken | ProofKind::Platform)
             && self.stored.context.borrow().claim != Some(self.claim(token.as_ref()))
     }
 

@@ -103,6 +103,37 @@ async fn google_instance_joins_once_issuer_is_reachable() {
 }
 
 #[tokio::test]
+async fn record_follows_a_disk_to_another_instance() {
+    let issuer = Issuer::start().await;
+    let rule = format!(
+        "secure_join {{ rules {{ platform = \"gce\" project = \"shop\" service_account = \"a@shop\" \
+         issuer = \"{}\" }} }}",
+        issuer.url
+    );
+    let cluster = Secured::start(World::new(), 1, &rule).await;
+    let is_of_disk = |flag: &String| flag.starts_with("-node=") || flag.starts_with("-data-dir=");
+    for (n, instance) in [(2, "first-instance"), (3, "second-instance")] {
+        let engine = json!({"project_id": "shop", "instance_id": instance, "instance_name": "vm"});
+        let claims = json!({"email": "a@shop", "google": {"compute_engine": engine}});
+        let mut flags = cluster.world.flags(n);
+        flags.retain(|flag| !is_of_disk(flag));
+        flags.extend(cluster.world.flags(2).into_iter().filter(is_of_disk));
+        flags.extend(cluster.world.list([1]));
+        let platform = "-hcl=secure_join { enabled = true platform = \"gce\" }";
+        flags.extend([cluster.trust(), platform.to_owned(), EAGER.to_owned()]);
+        let machine = issuer.machine(claims).await;
+        let mut client = Agent::start_with(cluster.world.addr(n), flags, machine);
+        cluster.admits(&client, "n2").await;
+        eventually(&format!("the one record names {instance}"), || async {
+            let records = cluster.records().await;
+            matches!(&records[..], [only] if only.to_string().contains(instance)).then_some(())
+        })
+        .await;
+        client.kill().await;
+    }
+}
+
+#[tokio::test]
 async fn changing_instance_name_ends_no_revocation_and_causes_no_restart_loop() {
     let issuer = Issuer::start().await;
     let rule = format!(
