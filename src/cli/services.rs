@@ -15,7 +15,7 @@ use super::{Failure, World};
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Services {
     Register(Box<Register>),
-    Deregister(Deregister),
+    Deregister(Box<Deregister>),
 }
 
 /// Register services with the agent, which keeps them across restarts
