@@ -48,6 +48,8 @@ async fn client_of_another_cluster_moves_by_the_printed_command() {
     old.write("of", "old").await;
     new.write("of", "new").await;
     let mut client = world.agent(3, &[&world.list([1])[0]]);
+    // It can read before it has recorded its cluster.
+    ready(&client).await;
     client.holds("of").await;
     client.kill().await;
     drop(old);
