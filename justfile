@@ -18,7 +18,7 @@ edits ROUNDS="3":
 
 # List the changes to the decisions that their unit tests miss; needs `cargo install cargo-mutants`, and edits the files while it runs: just mutants [--file src/autojoin/join/budget.rs]
 mutants *ARGS:
-    cargo mutants --in-place --package quorate-autojoin --exclude testing.rs --cargo-arg=--lib --cargo-arg=--package=quorate-simulation --output "${CARGO_TARGET_DIR:-target}" {{ARGS}}
+    cargo mutants --in-place --package quorate-autojoin --package quorate-backup --exclude testing.rs --exclude 'src/backup/bucket/*' --cargo-arg=--lib --cargo-arg=--package=quorate-simulation --output "${CARGO_TARGET_DIR:-target}" {{ARGS}}
 
 # Check the format, run clippy and run the unit tests, without the cloud SDKs. For use before every commit.
 check:

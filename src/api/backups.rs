@@ -1,7 +1,8 @@
 //! What the leader reports about its scheduled backups. A [`Report`] is sent between agents, and is
 //! also the body of `/v1/operator/backups`.
 
-use quorate_autojoin::backup::{Machine, Name};
+pub use quorate_backup::bucket::StoredBackup;
+use quorate_backup::{Machine, Name};
 use quorate_base::types::{ClusterId, RaftId};
 use serde::{Deserialize, Serialize};
 
@@ -65,21 +66,6 @@ impl BackupAvailability {
 pub struct Report {
     pub interval_seconds: u64,
     pub destinations: Vec<Destination>,
-}
-
-/// A backup as `snapshot list` shows it.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct StoredBackup {
-    #[serde(rename = "URL")]
-    pub url: String,
-    pub cluster: String,
-    /// Whether that cluster has a successor.
-    pub replaced: bool,
-    pub index: u64,
-    pub bytes: u64,
-    /// In RFC 3339.
-    pub stored: String,
 }
 
 /// One place for backups.

@@ -10,7 +10,6 @@
 //! | [`join`] | when to look for peers, and when to stop |
 //! | [`peers`] | which servers answer on their server port, and what follows from that |
 //! | [`bootstrap`] | whether this server creates a cluster, and with whom |
-//! | [`backup`] | whether new servers restore a backup instead |
 //! | [`autopilot`] | which servers vote |
 //! | [`cloud`] | what to do about the cloud's notices and lists |
 //! | [`why`] | which reason an agent gives while it is not ready |
@@ -19,7 +18,6 @@
 
 pub mod address;
 pub mod autopilot;
-pub mod backup;
 pub mod bootstrap;
 pub mod cloud;
 pub mod join;

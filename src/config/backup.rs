@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_autojoin::backup::Location;
+use quorate_backup::Location;
 
 use super::GossipKey;
 

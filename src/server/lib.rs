@@ -5,11 +5,9 @@
 //! | [`rpc`] | connections and frames |
 //! | [`protocol`] | the requests and responses, and the cluster version |
 //! | [`serve`] | checks a request's token and limits, and answers it from the state or writes it to the log |
-//! | [`bucket`] | writes and reads backups in an object store |
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
-pub mod bucket;
 pub mod protocol;
 pub mod rpc;
 pub mod serve;

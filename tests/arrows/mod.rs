@@ -41,7 +41,6 @@ const GROUPS: &[(&str, Levels)] = &[
         &[
             ("address", 0),
             ("autopilot", 0),
-            ("backup", 0),
             ("bootstrap", 0),
             ("cloud", 0),
             ("join", 0),
@@ -52,7 +51,7 @@ const GROUPS: &[(&str, Levels)] = &[
     ("src/server", SERVER_MODULES),
 ];
 
-const SERVER_MODULES: Levels = &[("bucket", 0), ("rpc", 0), ("protocol", 1), ("serve", 2)];
+const SERVER_MODULES: Levels = &[("rpc", 0), ("protocol", 1), ("serve", 2)];
 
 /// Modules of the providers crate with their levels; any other is a provider.
 const PROVIDER_MODULES: Levels = &[
@@ -102,6 +101,7 @@ const PROVIDER: u8 = 11;
 /// The folders that hold decisions.
 const PURE: &[&str] = &[
     "src/autojoin",
+    "src/backup",
     "src/base/acl",
     "src/base/definition",
     "src/base/types",
@@ -170,7 +170,9 @@ fn module_of_the_providers_imports_from_lower_modules_only() {
 #[test]
 fn pure_modules_use_no_clock_randomness_io_or_log() {
     let mut wrong = Vec::new();
-    for source in PURE.iter().flat_map(|folder| sources(folder)) {
+    let all = PURE.iter().flat_map(|folder| sources(folder));
+    // `bucket` is the client of the store, beside the decisions of `src/backup`.
+    for source in all.filter(|source| source.module != "bucket") {
         // These helpers are pure, and live in the providers because those need them too.
         let helpers = [
             "parse_duration",

@@ -12,7 +12,7 @@ mod notices;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_autojoin::backup::Machine;
+use quorate_backup::Machine;
 use quorate_base::host::lock;
 use quorate_base::log::info;
 use quorate_base::types::{FleetInterval, Warning, WarningCode, chain};

@@ -9,8 +9,8 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use quorate_api::backups::StoredBackup;
 use quorate_api::node::Chunks;
 use quorate_api::{ApiCaller, Consistency, NodeError};
-use quorate_autojoin::backup::Position;
-use quorate_server::bucket::{Bucket, Keys, Label};
+use quorate_backup::Position;
+use quorate_backup::bucket::{Bucket, Keys, Label};
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::ReaderStream;
 

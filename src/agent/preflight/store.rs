@@ -1,8 +1,8 @@
 //! Tries each place for backups, and the key on the newest backup there.
 
 use futures_util::future::join_all;
-use quorate_autojoin::backup::Location;
-use quorate_server::bucket::{Bucket, BucketError, Keys, Trial};
+use quorate_backup::Location;
+use quorate_backup::bucket::{Bucket, BucketError, Keys, Trial};
 use quorate_server::serve::backups::Stores;
 
 use super::secret::Secrets;

@@ -2,12 +2,12 @@
 
 use std::fmt::Display;
 
-use quorate_autojoin::backup::decide::Cause;
-use quorate_autojoin::backup::observed::{Observed, Role};
-use quorate_autojoin::backup::{Fork, Location, Manifest};
+use quorate_backup::bucket::BucketError;
+use quorate_backup::decide::Cause;
+use quorate_backup::observed::{Observed, Role};
+use quorate_backup::{Fork, Location, Manifest};
 use quorate_base::datadir::Reset;
 use quorate_base::types::{ClusterId, Warning, short_list};
-use quorate_server::bucket::BucketError;
 
 use super::observe::OBJECTION_TIME;
 

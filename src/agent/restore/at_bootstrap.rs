@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use quorate_api::backups::BackupAvailability;
-use quorate_autojoin::backup::{Manifest, Restored};
 use quorate_autojoin::bootstrap::Predecessors;
+use quorate_backup::bucket::{Bucket, BucketError, Header};
+use quorate_backup::{Manifest, Restored};
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::{chunked, lock, propagate_panic};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
 use quorate_raft::{Raft, Status};
-use quorate_server::bucket::{Bucket, BucketError, Header};
 use quorate_server::serve::backups::Stores;
 use quorate_state::{Applied, Command, RestoreStep, SessionsOf, State};
 use rand::seq::IteratorRandom as _;

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use quorate_api::backups::{Replaced, Replacement};
-use quorate_autojoin::backup::{Backup, Fork, Manifest, Name, Order, SuccessorRecord};
+use quorate_backup::bucket::{Bucket, BucketError};
+use quorate_backup::{Backup, Fork, Manifest, Name, Order, SuccessorRecord};
 use quorate_base::host::lock;
 use quorate_base::types::{ClusterId, Warning, short_list};
 use quorate_http::NodeError;
 use quorate_raft::Raft;
-use quorate_server::bucket::{Bucket, BucketError};
 use quorate_server::serve::backups::Stores;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_api::ApiCaller;
-use quorate_autojoin::backup::Machine;
+use quorate_backup::Machine;
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::lock;
 use quorate_base::log::warn;

@@ -3,16 +3,16 @@
 
 use std::time::Duration;
 
-use quorate_autojoin::backup::decide::{Cause, Stage, decide};
-use quorate_autojoin::backup::observed::{Observed, Role};
-use quorate_autojoin::backup::{Manifest, Name};
 use quorate_autojoin::bootstrap::Predecessors;
+use quorate_backup::bucket::{Bucket, BucketError};
+use quorate_backup::decide::{Cause, Stage, decide};
+use quorate_backup::observed::{Observed, Role};
+use quorate_backup::{Manifest, Name};
 use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, ExponentialBackoff, Warning, WarningCode, chain};
 use quorate_raft::Raft;
 use quorate_raft::view::until;
-use quorate_server::bucket::{Bucket, BucketError};
 use quorate_server::serve::backups::upload::Upload;
 use tokio::time::{Instant, timeout};
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_autojoin::backup::decide::{Cause, Stage, decide};
-use quorate_autojoin::backup::observed::{Answer, CloudReport, Observed, Peer, Stored};
-use quorate_autojoin::backup::{Backup, Manifest, Server};
+use quorate_backup::bucket::{Bucket, BucketError};
+use quorate_backup::decide::{Cause, Stage, decide};
+use quorate_backup::observed::{Answer, CloudReport, Observed, Peer, Stored};
+use quorate_backup::{Backup, Manifest, Server};
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, RaftId, Warning};
-use quorate_server::bucket::{Bucket, BucketError};
 use quorate_server::protocol::cluster_version::cluster_version;
 use quorate_server::serve::backups::Stores;
 use quorate_state::releases::V0_9;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::backups::{BackupAvailability, BackupView};
-use quorate_autojoin::backup::Server;
-use quorate_autojoin::backup::observed::Peer;
+use quorate_backup::Server;
+use quorate_backup::observed::Peer;
 use quorate_base::types::{NodeName, Warning, short_list};
 use quorate_gossip::members::{alive_servers, has_raft_id, other_servers};
 use quorate_server::protocol::call;

@@ -1,7 +1,7 @@
 //! Finds out from raft whether a member leads, follows, or has outlived its quorum.
 
-use quorate_autojoin::backup::observed::{Leader, Member, Peer, Role};
-use quorate_autojoin::backup::{Manifest, Server};
+use quorate_backup::observed::{Leader, Member, Peer, Role};
+use quorate_backup::{Manifest, Server};
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, INDEX_GAP, chain};
 use quorate_raft::{Freshness, PeerStatus, Raft, offline};

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::backups::BackupAvailability;
-use quorate_autojoin::backup::Name;
-use quorate_autojoin::backup::decide::{Cause, Stage};
+use quorate_backup::Name;
+use quorate_backup::bucket::{Bucket, BucketError};
+use quorate_backup::decide::{Cause, Stage};
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
 use quorate_gossip::members::alive_servers;
-use quorate_server::bucket::{Bucket, BucketError};
 use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};

@@ -6,13 +6,13 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_autojoin::backup::stop::Stop;
-use quorate_autojoin::backup::{Location, Manifest, Position};
+use quorate_backup::bucket::BucketError;
+use quorate_backup::stop::Stop;
+use quorate_backup::{Location, Manifest, Position};
 use quorate_base::log::warn;
 use quorate_base::types::duration::millis;
 use quorate_base::types::{ClusterId, chain};
 use quorate_raft::{Raft, Status, offline};
-use quorate_server::bucket::BucketError;
 use quorate_server::protocol::call;
 use quorate_server::serve::backups::Stores;
 use quorate_server::serve::backups::upload::{Upload, describe, position};

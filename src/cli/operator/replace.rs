@@ -78,6 +78,6 @@ fn name_in(url: &str) -> Result<String, Failure> {
     let mut parts = url.split('?').next().unwrap_or_default().rsplit('/');
     let name = parts.next().zip(parts.next());
     let name = name.map(|(file, cluster)| format!("{cluster}/{file}"));
-    name.filter(|it| it.parse::<quorate_autojoin::backup::Name>().is_ok())
+    name.filter(|it| it.parse::<quorate_backup::Name>().is_ok())
         .ok_or_else(|| Failure::new("-backup needs a URL that `quorate snapshot list` shows"))
 }

@@ -159,7 +159,7 @@ async fn fetch(
 fn open(path: &Path) -> Result<BufReader<File>, Failure> {
     let opened = File::open(path).and_then(|file| {
         let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
-        if file.fill_buf()?.starts_with(quorate_server::bucket::MAGIC) {
+        if file.fill_buf()?.starts_with(quorate_backup::bucket::MAGIC) {
             let url = format!("file://{}", std::path::absolute(path)?.display());
             let advice = format!("it is an encrypted backup; give it as {url}, with its key");
             return Err(std::io::Error::other(advice));

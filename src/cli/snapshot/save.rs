@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_api::archive::Archive;
-use quorate_autojoin::backup::Location;
+use quorate_backup::Location;
 use quorate_http::{Client, ClientError};
 use serde_json::Value;
 

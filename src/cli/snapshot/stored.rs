@@ -7,14 +7,14 @@ use std::io::{self, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
 
 use quorate_api::backups::StoredBackup;
-use quorate_autojoin::backup::{Location, Position};
+use quorate_backup::bucket::{Bucket, BucketError, Keys, Label, split};
+use quorate_backup::{Location, Position};
 use quorate_base::telemetry::rfc3339;
 use quorate_base::tls::ClusterSecret;
 use quorate_base::types::{ClusterId, bytes, short_list};
 use quorate_config::GossipKey;
 use quorate_http::Client;
 use quorate_providers::Io;
-use quorate_server::bucket::{Bucket, BucketError, Keys, Label, split};
 use quorate_state::{Answer, Query};
 use tokio::time::Instant;
 

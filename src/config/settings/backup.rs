@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use quorate_autojoin::backup::{Credentials, Location};
+use quorate_backup::{Credentials, Location};
 use quorate_base::types::{Loose, short_list};
 use serde_json::Value;
 

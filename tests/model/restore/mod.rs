@@ -1,19 +1,19 @@
 //! The manifest, over every order of events. The product's own code makes the decisions.
 
-#[path = "../../../src/autojoin/backup/decide.rs"]
+#[path = "../../../src/backup/decide.rs"]
 mod decide;
 #[expect(dead_code, reason = "the model signs nothing")]
-#[path = "../../../src/autojoin/backup/manifest.rs"]
+#[path = "../../../src/backup/manifest.rs"]
 mod manifest;
 mod nights;
 #[expect(dead_code, reason = "the model's cloud answers at once")]
-#[path = "../../../src/autojoin/backup/observed.rs"]
+#[path = "../../../src/backup/observed.rs"]
 mod observed;
 #[expect(dead_code, reason = "the model shows no warnings")]
-#[path = "../../../src/autojoin/backup/records.rs"]
+#[path = "../../../src/backup/records.rs"]
 mod records;
 mod rules;
-#[path = "../../../src/autojoin/backup/stop.rs"]
+#[path = "../../../src/backup/stop.rs"]
 mod stop;
 mod stops;
 mod survivors;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_autojoin::backup::Manifest;
+use quorate_backup::Manifest;
 use quorate_base::host::lock;
 use quorate_base::types::Warning;
 use quorate_raft::Raft;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use quorate_autojoin::backup::{Manifest, Server};
+use quorate_backup::{Manifest, Server};
 use quorate_base::types::{Member, MemberStatus, chain, short_list};
 use quorate_directory::{Observation, Verdict};
 use quorate_providers::{Host, Instance};

@@ -10,8 +10,8 @@ pub(super) use forecast::Forecast;
 
 use std::time::Duration;
 
-use quorate_autojoin::backup::observed::CloudReport;
-use quorate_autojoin::backup::{Manifest, Server};
+use quorate_backup::observed::CloudReport;
+use quorate_backup::{Manifest, Server};
 use quorate_base::host::lock;
 use quorate_base::types::{chain, short_list};
 use quorate_directory::{CONFIRMATION, Verdict};

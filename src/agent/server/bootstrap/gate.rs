@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_autojoin::backup::{Machine, Name, Server, SuccessorRecord};
 use quorate_autojoin::bootstrap::{self, Expectation, Ledger, LedgerState, Peer, Proposal, Tally};
+use quorate_backup::bucket::Bucket;
+use quorate_backup::{Machine, Name, Server, SuccessorRecord};
 use quorate_base::types::{ClusterId, RaftId};
-use quorate_server::bucket::Bucket;
 use quorate_server::protocol::call;
 
 use super::{ASK_DEADLINE, BootstrapDriver, messages};

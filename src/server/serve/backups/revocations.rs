@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_autojoin::backup::Name;
+use quorate_backup::Name;
 use quorate_gossip::Key;
 use quorate_state::State;
 use quorate_state::enrolment::{Digest, Groups};

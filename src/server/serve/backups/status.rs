@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_api::backups::{BackupAvailability, BackupView, Destination, Report, Verified};
 use quorate_api::warnings::Warnings;
-use quorate_autojoin::backup::{Machine, Manifest, Name};
 use quorate_autojoin::bootstrap::Predecessors;
+use quorate_backup::{Machine, Manifest, Name};
 use quorate_base::host::lock;
 use quorate_base::types::{RaftId, Warning, WarningCode};
 use quorate_config::BackupConfig;
@@ -16,7 +16,7 @@ use quorate_state::State;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::bucket::BucketError;
+use quorate_backup::bucket::BucketError;
 
 /// The state of a server's backups.
 #[derive(Debug)]

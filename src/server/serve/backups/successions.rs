@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_api::warnings::Warnings;
-use quorate_autojoin::backup::{Location, Restored};
+use quorate_backup::{Location, Restored};
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::duration::millis;
 use quorate_base::types::{Warning, WarningCode};

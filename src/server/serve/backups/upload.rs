@@ -3,9 +3,9 @@
 use std::io;
 
 use quorate_api::archive::Archive;
-use quorate_autojoin::backup::stop::{LastBackup, last_backup};
-use quorate_autojoin::backup::{Backup, Machine, Name, Position, Server};
 use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
+use quorate_backup::stop::{LastBackup, last_backup};
+use quorate_backup::{Backup, Machine, Name, Position, Server};
 use quorate_base::host::{Hashed, propagate_panic};
 use quorate_base::log::{info, warn};
 use quorate_base::types::ClusterId;
@@ -14,7 +14,7 @@ use quorate_raft::{PeerStatus, Raft};
 use quorate_state::State;
 use tokio::task::spawn_blocking;
 
-use crate::bucket::{Bucket, BucketError, Header, Keys, Label};
+use quorate_backup::bucket::{Bucket, BucketError, Header, Keys, Label};
 
 /// A state that is ready to be compared with a backup, or to become one.
 pub struct Upload {

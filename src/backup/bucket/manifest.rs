@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
-use quorate_autojoin::backup::{
-    History, Manifest, Name, Phase, Server, SuccessorRecord, UNKNOWN_SOURCE,
-};
 use quorate_base::log::debug;
 use quorate_base::types::ClusterId;
 use serde::{Deserialize, Serialize};
 
 use super::{Bucket, BucketError, Object, RECORD_TIMEOUT};
+use crate::{History, Manifest, Name, Phase, Server, SuccessorRecord, UNKNOWN_SOURCE};
 
 const HEAD: &str = "head";
 const PROBE: &str = "probe";

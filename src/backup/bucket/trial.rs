@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use object_store::ObjectStoreExt as _;
-use quorate_autojoin::backup::Service;
 
 use super::error::Action;
 use super::transfer::PART_BYTES;
 use super::{BULK_TIMEOUT, Bucket, BucketError, RECORD_TIMEOUT};
+use crate::Service;
 
 /// The size of the second part. Stores and proxies treat an object of several parts differently.
 const LAST_PART_BYTES: usize = 1 << 20;

@@ -1,9 +1,12 @@
 //! Scheduled backups: where they go, what they are called, which ones may be deleted, and which one
 //! new servers may restore (ADR 62).
 //!
-//! This module does no I/O. `server::bucket` reads and writes what is described here. `tests/model`
+//! Only [`bucket`] does I/O: it reads and writes what the other modules describe. `tests/model`
 //! includes [`decide`] and what it uses, which is why those files import only ids.
+//!
+//! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
+pub mod bucket;
 pub mod decide;
 mod import;
 mod location;

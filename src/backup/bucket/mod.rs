@@ -30,17 +30,17 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
-use quorate_autojoin::backup::{Location, Name, Restored};
 use quorate_base::types::ClusterId;
 use quorate_providers::{Io, Query};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
+use crate::{Location, Name, Restored};
 pub use encryption::{Header, Keys, Label, MAGIC};
 pub use error::BucketError;
 use error::{Action, StoreError};
-pub use listing::split;
+pub use listing::{StoredBackup, split};
 pub use trial::Trial;
 
 const RESTORED: &str = "restored.json";
@@ -193,7 +193,7 @@ impl Bucket {
     }
 
     /// Whether the store still has this backup.
-    pub(crate) async fn has(&self, backup: Name) -> Result<bool, BucketError> {
+    pub async fn has(&self, backup: Name) -> Result<bool, BucketError> {
         let name = backup.to_string();
         let found = async { if_present(self.store.head(&self.path(&name)).await) };
         let found = self.call((Action::Read, &name, RECORD_TIMEOUT), found);
@@ -214,7 +214,7 @@ impl Bucket {
         self.create(&name, restored).await.map(drop)
     }
 
-    pub(crate) async fn delete(&self, name: Name) -> Result<(), BucketError> {
+    pub async fn delete(&self, name: Name) -> Result<(), BucketError> {
         self.delete_object(&name.to_string()).await
     }
 

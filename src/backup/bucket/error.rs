@@ -3,11 +3,12 @@
 use std::error::Error;
 use std::io;
 
-use quorate_autojoin::backup::{Location, Service};
 use quorate_base::types::{root_cause, sources};
 use quorate_providers::ResolveError;
 use quorate_providers::internal::HttpError;
 use rustix::io::Errno;
+
+use crate::{Location, Service};
 
 /// Linux defines this error only inside the kernel.
 const ENOTSUPP: i32 = 524;

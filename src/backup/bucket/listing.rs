@@ -4,12 +4,27 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 
-use quorate_api::backups::StoredBackup;
-use quorate_autojoin::backup::{Location, Manifest, Name};
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::ClusterId;
+use serde::{Deserialize, Serialize};
 
 use super::{Bucket, BucketError, Keys, Label};
+use crate::{Location, Manifest, Name};
+
+/// A backup as `snapshot list` shows it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StoredBackup {
+    #[serde(rename = "URL")]
+    pub url: String,
+    pub cluster: String,
+    /// Whether that cluster has a successor.
+    pub replaced: bool,
+    pub index: u64,
+    pub bytes: u64,
+    /// In RFC 3339.
+    pub stored: String,
+}
 
 /// Splits the path of a backup into the folder of its datacenter, with its slash, and its name.
 pub fn split(path: &str) -> Option<(&str, Name)> {

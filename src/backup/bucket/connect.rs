@@ -14,7 +14,6 @@ use object_store::path::Path;
 use object_store::{
     BackoffConfig, CredentialProvider, ObjectStore, RetryConfig, StaticCredentialProvider,
 };
-use quorate_autojoin::backup::{Location, Service};
 use quorate_base::host::propagate_panic;
 use quorate_base::types::aws_domain;
 use quorate_providers::internal::{AwsSource, StorageAccess};
@@ -24,6 +23,7 @@ use tokio::time::{Instant, timeout};
 
 use super::error::{Action, StoreError, innermost, refuses_credentials};
 use super::transport::Transport;
+use crate::{Location, Service};
 
 /// The clouds hand out credentials that last at least five minutes.
 const CREDENTIALS_TTL: Duration = Duration::from_mins(4);

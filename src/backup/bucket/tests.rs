@@ -6,13 +6,13 @@ mod store;
 use std::io::Write;
 use std::sync::Mutex;
 
-use quorate_autojoin::backup::{Manifest, Server, SuccessorRecord};
 use quorate_base::tls::{ClusterSecret, Step};
 use quorate_base::types::RaftId;
 use quorate_providers::internal::{FakeDns, Http, HttpError, Request};
 use quorate_providers::{BoxFuture, Environment, Reply};
 
 use super::*;
+use crate::{Manifest, Server, SuccessorRecord};
 
 const CLUSTER: ClusterId = ClusterId::new(1);
 /// The size of a segment, and of one with its tag.

@@ -14,12 +14,13 @@ use std::io::{self, Write};
 use aead_stream::{NewStream as _, Nonce, StreamBE32, StreamPrimitive as _};
 use aes_gcm::Aes256Gcm;
 use data_encoding::HEXLOWER;
-use quorate_autojoin::backup::Position;
 use quorate_base::tls::ClusterSecret;
 use quorate_gossip::Key;
 use ring::hkdf::{HKDF_SHA256, Salt};
 use ring::hmac;
 use serde::{Deserialize, Serialize};
+
+use crate::Position;
 
 pub const MAGIC: &[u8] = b"QRBACKUP1\n";
 /// A header with the longest name of a datacenter has about half of this.
@@ -33,14 +34,14 @@ type Cipher = StreamBE32<Aes256Gcm>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     /// The object's name, with its datacenter.
-    pub(crate) name: String,
+    pub name: String,
     /// By the clock of the machine that took it.
     pub taken_ms: u64,
     /// Equal for two backups of the same state under the same key. See [`Keys::fingerprint`].
     pub fingerprint: String,
     /// Versions before 0.7 record none.
-    pub(crate) position: Option<Position>,
-    /// See [`Backup::committed`](quorate_autojoin::backup::Backup).
+    pub position: Option<Position>,
+    /// See [`Backup::committed`](crate::Backup).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed: Option<Position>,
     key_id: String,
@@ -94,7 +95,7 @@ impl Keys {
     }
 
     /// Hides the digest of a state, which could otherwise confirm a guess about its content.
-    pub(crate) fn fingerprint(&self, digest: &[u8]) -> String {
+    pub fn fingerprint(&self, digest: &[u8]) -> String {
         HEXLOWER.encode(&derive(&self.first, digest, "fingerprint"))
     }
 
@@ -111,7 +112,7 @@ impl Keys {
     }
 
     /// A header for a new backup.
-    pub(crate) fn header(&self, name: String, label: Label) -> Header {
+    pub fn header(&self, name: String, label: Label) -> Header {
         let salt = HEXLOWER.encode(&rand::random::<[u8; 32]>());
         let gossip_key = label.gossip_key.and_then(|key| {
             let (cipher, mut bytes) = (

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use object_store::ObjectStoreExt as _;
-use quorate_autojoin::backup::{Backup, Name};
 use quorate_base::host::{chunked, propagate_panic};
 use tokio::task::spawn_blocking;
 
 use super::encryption::{Decrypting, HEADER_BYTES_MAX};
 use super::error::Action;
 use super::{BULK_TIMEOUT, Bucket, BucketError, Header, Keys, Label, RECORD_TIMEOUT, if_present};
+use crate::{Backup, Name};
 
 /// S3 wants equal parts of at least 5 MiB, and takes 10,000 of them: 80 GiB.
 pub(super) const PART_BYTES: u32 = 8 << 20;
