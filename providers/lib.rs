@@ -20,8 +20,8 @@
 //! # How to add a provider
 //!
 //! 1. Create `providers/<name>/mod.rs`, named as in `provider=<name>`, and mention it twice below:
-//!    `mod <name>;` and `&<name>::<Type>,` in [`PROVIDERS`]. Nothing else outside the directory
-//!    changes.
+//!    `mod <name>;` and `&<name>::PROVIDER,` in [`PROVIDERS`]. That constant is a `Definition`, which
+//!    has a field for each method of [`Provider`]. Nothing else outside the directory changes.
 //! 2. Declare the keys as data: `const KEYS: &[Key]`, sorted by name. [`Key::secret`] masks the
 //!    value, and [`Lookup::secret`] also reads the file of a key `<key>_file`. [`Key::variable`]
 //!    names an environment variable, and [`Key::choices`] and [`Key::checked`] refuse wrong values
@@ -111,6 +111,7 @@ mod vultr;
 
 use std::path::PathBuf;
 
+use common::definition::Definition;
 use common::redaction;
 #[cfg(any(feature = "aws", feature = "azure"))]
 use common::rest::code;
@@ -146,37 +147,37 @@ pub use common::secret::Secret;
 
 /// The providers of this build, sorted by name.
 pub const PROVIDERS: &[&dyn Provider] = &[
-    &aliyun::Aliyun,
-    &auto::Auto,
+    &aliyun::PROVIDER,
+    &auto::PROVIDER,
     #[cfg(feature = "aws")]
-    &aws::Aws,
+    &aws::PROVIDER,
     #[cfg(feature = "azure")]
-    &azure::Azure,
-    &consul::Consul,
-    &digitalocean::DigitalOcean,
-    &dns::DnsNames,
-    &exec::Program,
-    &exoscale::Exoscale,
-    &file::FileList,
+    &azure::PROVIDER,
+    &consul::PROVIDER,
+    &digitalocean::PROVIDER,
+    &dns::PROVIDER,
+    &exec::PROVIDER,
+    &exoscale::PROVIDER,
+    &file::PROVIDER,
     #[cfg(feature = "gce")]
-    &gce::Gce,
-    &hetzner::Hetzner,
-    &http::HttpList,
-    &ibm::Ibm,
-    &k8s::Kubernetes,
-    &linode::Linode,
-    &mdns::Mdns,
-    &nomad::Nomad,
-    &oci::Oracle,
-    &os::OpenStack,
-    &proxmox::Proxmox,
-    &scaleway::Scaleway,
-    &srv::Services,
-    &r#static::Static,
-    &tencentcloud::TencentCloud,
-    &upcloud::UpCloud,
-    &vsphere::VSphere,
-    &vultr::Vultr,
+    &gce::PROVIDER,
+    &hetzner::PROVIDER,
+    &http::PROVIDER,
+    &ibm::PROVIDER,
+    &k8s::PROVIDER,
+    &linode::PROVIDER,
+    &mdns::PROVIDER,
+    &nomad::PROVIDER,
+    &oci::PROVIDER,
+    &os::PROVIDER,
+    &proxmox::PROVIDER,
+    &scaleway::PROVIDER,
+    &srv::PROVIDER,
+    &r#static::PROVIDER,
+    &tencentcloud::PROVIDER,
+    &upcloud::PROVIDER,
+    &vsphere::PROVIDER,
+    &vultr::PROVIDER,
 ];
 
 impl Query {

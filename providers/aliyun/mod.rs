@@ -17,8 +17,8 @@ mod tests;
 use crate::common::machine::{Account, Cloud, group};
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Lookup, Pages, Provider, Query,
-    ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, AddressKind, Call, Definition, Key, Lookup, Pages, ResolveError, Rest,
+    Seen,
 };
 use sign::client;
 
@@ -64,34 +64,11 @@ const PAGE: &str = "100";
 /// The prefix that marks tags added by the vendor itself. The API cannot filter by these tags.
 const SYSTEM_TAG_PREFIX: &str = "acs:";
 
-#[derive(Debug)]
-pub(crate) struct Aliyun;
-
-impl Provider for Aliyun {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    order: |_| &[AddressKind::PrivateV4],
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     // Start with a placeholder host. The real host name contains the region, and the region may

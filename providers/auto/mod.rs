@@ -21,8 +21,7 @@ mod tests;
 use crate::common::machine::{Cloud, Facts, group, recognise};
 use crate::common::options::ENDPOINT_TYPE;
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, Key, Keys, Kind, Lookup, Pace, Provider, Query, QueryError,
-    ResolveError, Seen,
+    ADDRESS_KEYS, About, Definition, Key, Kind, Lookup, Pace, Query, QueryError, ResolveError, Seen,
 };
 
 const NAME: &str = "auto";
@@ -68,49 +67,29 @@ const KEYS: &[Key] = &[
 
 const RECOGNISE: &str = "recognise the cloud";
 
-#[derive(Debug)]
-pub(crate) struct Auto;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS],
+    check,
+    // The cloud is known only during the lookup, so this is the pace of most large clouds.
+    pace: |_| Pace::every(1),
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for Auto {
-    fn name(&self) -> &'static str {
-        NAME
+fn check(query: &Query) -> Result<(), QueryError> {
+    let has = |key| query.value(key).is_some();
+    match (has("tag_key"), has("tag_value")) {
+        (true, false) => Err(query.refusal("tag_value", "is required with `tag_key`")),
+        (false, true) => Err(query.refusal("tag_key", "is required with `tag_value`")),
+        _ => Ok(()),
     }
+}
 
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        let has = |key| query.value(key).is_some();
-        match (has("tag_key"), has("tag_value")) {
-            (true, false) => Err(query.refusal("tag_value", "is required with `tag_key`")),
-            (false, true) => Err(query.refusal("tag_key", "is required with `tag_value`")),
-            _ => Ok(()),
-        }
-    }
-
-    fn pace(&self, _query: &Query) -> Pace {
-        // The cloud is known only during the lookup, so this is the pace of most large clouds.
-        Pace::every(1)
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            let cloud = cloud(lookup).await?;
-            let mut io = lookup.io.clone();
-            io.assumed_cloud = Some(cloud.word());
-            let outcome = siblings(Lookup { io: &io, ..lookup }, cloud, seen).await;
-            outcome.map_err(|error| error.with("recognised", cloud.title()))
-        })
-    }
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let cloud = cloud(lookup).await?;
+    let mut io = lookup.io.clone();
+    io.assumed_cloud = Some(cloud.word());
+    let outcome = siblings(Lookup { io: &io, ..lookup }, cloud, seen).await;
+    outcome.map_err(|error| error.with("recognised", cloud.title()))
 }
 
 /// Returns the cloud named by the query's `cloud` key, or else detects it.

@@ -44,10 +44,7 @@ mod truncation;
 
 use std::sync::Arc;
 
-use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Keys, Lookup, Machines, Pace, Provider, Query,
-    QueryError, ResolveError, Seen,
-};
+use crate::{ADDRESS_KEYS, About, AddressKind, Definition, Lookup, Pace, ResolveError, Seen};
 
 use account::Account;
 use settings::{Service, Settings};
@@ -61,47 +58,15 @@ const ABOUT: About = About {
     link: "https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html",
 };
 
-#[derive(Debug)]
-pub(crate) struct Aws;
-
-impl Provider for Aws {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS]
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        Settings::from_query(query).map(|_settings| ())
-    }
-
-    fn pace(&self, _query: &Query) -> Pace {
-        // Three calls a second, of the 20 that EC2 allows an account in one region.
-        Pace::every(1)
-    }
-
-    fn machines(&self) -> Option<Arc<dyn Machines>> {
-        Some(Arc::new(machines::Instances { is_task: false }))
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS],
+    order: |_| &[AddressKind::PrivateV4],
+    check: |query| Settings::from_query(query).map(drop),
+    // Three calls a second, of the 20 that EC2 allows an account in one region.
+    pace: |_| Pace::every(1),
+    machines: || Some(Arc::new(machines::Instances { is_task: false })),
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let mut settings =

@@ -32,10 +32,7 @@ mod transport;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::{
-    ADDRESS_KEYS, About, BoxFuture, HTTP_KEYS, Keys, Kind, Lookup, Machines, Pace, Provider, Query,
-    QueryError, ResolveError, Seen,
-};
+use crate::{ADDRESS_KEYS, About, Definition, HTTP_KEYS, Kind, Lookup, Pace, ResolveError, Seen};
 
 use keys::{Settings, Wanted};
 use machines::ScaleSet;
@@ -51,43 +48,14 @@ const ABOUT: About = About {
     link: "https://learn.microsoft.com/rest/api/compute/virtual-machines/list-all",
 };
 
-#[derive(Debug)]
-pub(crate) struct Azure;
-
-impl Provider for Azure {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        Settings::from_query(query).map(|_settings| ())
-    }
-
-    fn pace(&self, _query: &Query) -> Pace {
-        // A lookup lists the machines up to twice, which makes 120 of the 300 lists a minute.
-        Pace::every(3)
-    }
-
-    fn machines(&self) -> Option<Arc<dyn Machines>> {
-        Some(Arc::new(own::VirtualMachines))
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    check: |query| Settings::from_query(query).map(drop),
+    // A lookup lists the machines up to twice, which makes 120 of the 300 lists a minute.
+    pace: |_| Pace::every(3),
+    machines: || Some(Arc::new(own::VirtualMachines)),
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let mut settings =

@@ -8,6 +8,7 @@ pub(crate) mod aws_identity;
 pub(crate) mod cloud;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
+pub(crate) mod definition;
 pub(crate) mod error;
 pub(crate) mod grammar;
 pub(crate) mod host_port;

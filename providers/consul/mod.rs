@@ -17,8 +17,8 @@ mod reply;
 mod tests;
 
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, Call, Keys, Kind, Lookup, Provider, Query, QueryError, Reply,
-    ResolveError, Rest, Seen, escape, judge_status,
+    ADDRESS_KEYS, About, Call, Definition, Kind, Lookup, Reply, ResolveError, Rest, Seen, escape,
+    judge_status,
 };
 use keys::KEYS;
 
@@ -31,46 +31,24 @@ const ABOUT: About = About {
     link: "https://developer.hashicorp.com/consul/api-docs/health",
 };
 
-#[derive(Debug)]
-pub(crate) struct Consul;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS],
+    check: keys::check,
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for Consul {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        keys::check(query)
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            let rest = Rest::open(lookup, &keys::server(lookup)?).await?;
-            let rest =
-                rest.with_server_name(lookup.io.environment().value("CONSUL_TLS_SERVER_NAME"));
-            let rest = match keys::token(lookup).await? {
-                Some(token) => rest.with_header("x-consul-token", &token),
-                None => rest,
-            };
-            let rest = rest.with_judge(judge);
-            match keys::source(lookup.query) {
-                "peers" => peers(&rest, seen).await,
-                "nodes" => nodes(&rest, seen).await,
-                source => services(&rest, source == "health", seen).await,
-            }
-        })
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let rest = Rest::open(lookup, &keys::server(lookup)?).await?;
+    let rest = rest.with_server_name(lookup.io.environment().value("CONSUL_TLS_SERVER_NAME"));
+    let rest = match keys::token(lookup).await? {
+        Some(token) => rest.with_header("x-consul-token", &token),
+        None => rest,
+    };
+    let rest = rest.with_judge(judge);
+    match keys::source(lookup.query) {
+        "peers" => peers(&rest, seen).await,
+        "nodes" => nodes(&rest, seen).await,
+        source => services(&rest, source == "health", seen).await,
     }
 }
 

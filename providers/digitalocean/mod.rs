@@ -15,8 +15,8 @@ mod tests;
 use crate::common::machine::group;
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Lookup, Pages, Provider, Query,
-    QueryError, ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, AddressKind, Call, Definition, Key, Lookup, Pages, Query, QueryError,
+    ResolveError, Rest, Seen,
 };
 
 const NAME: &str = "digitalocean";
@@ -40,59 +40,39 @@ const OPERATION: &str = "list droplets";
 /// Page size, the maximum that the API allows.
 const PAGE: &str = "200";
 
-#[derive(Debug)]
-pub(crate) struct DigitalOcean;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    check,
+    order: |_| &[AddressKind::PrivateV4],
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for DigitalOcean {
-    fn name(&self) -> &'static str {
-        NAME
+fn check(query: &Query) -> Result<(), QueryError> {
+    // Accept an empty `tag_name`, which is the explicit way to select every droplet.
+    if query.has("tag_name") {
+        return Ok(());
     }
+    group::check(query, &["tag_name"])
+}
 
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        // Accept an empty `tag_name`, which is the explicit way to select every droplet.
-        if query.has("tag_name") {
-            return Ok(());
-        }
-        group::check(query, &["tag_name"])
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            let token = lookup.needed_secret("api_token").await?;
-            let rest = Rest::open(lookup, ENDPOINT).await?.with_bearer(&token);
-            let wanted = keys::Wanted::from_query(lookup.query);
-            let members = pools::members(&rest).await?;
-            let mut pages = Pages::new(&rest, OPERATION);
-            let first = rest.get(OPERATION, "v2/droplets").query("per_page", PAGE);
-            let mut call = tagged(first);
-            loop {
-                let page: response::Page = call.json().await?;
-                let next = page.links.and_then(response::Links::next);
-                let droplets = page.droplets.into_iter().map(|one| one.instance(wanted));
-                seen.instances
-                    .extend(droplets.map(|one| group::restrict(members.as_deref(), one)));
-                let Some(next) = next else { return Ok(()) };
-                // The next-page link may omit the `tag_name` filter, so add the filter again. The
-                // vendor's own client does the same.
-                call = tagged(pages.follow(&next)?);
-            }
-        })
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let token = lookup.needed_secret("api_token").await?;
+    let rest = Rest::open(lookup, ENDPOINT).await?.with_bearer(&token);
+    let wanted = keys::Wanted::from_query(lookup.query);
+    let members = pools::members(&rest).await?;
+    let mut pages = Pages::new(&rest, OPERATION);
+    let first = rest.get(OPERATION, "v2/droplets").query("per_page", PAGE);
+    let mut call = tagged(first);
+    loop {
+        let page: response::Page = call.json().await?;
+        let next = page.links.and_then(response::Links::next);
+        let droplets = page.droplets.into_iter().map(|one| one.instance(wanted));
+        seen.instances
+            .extend(droplets.map(|one| group::restrict(members.as_deref(), one)));
+        let Some(next) = next else { return Ok(()) };
+        // The next-page link may omit the `tag_name` filter, so add the filter again. The
+        // vendor's own client does the same.
+        call = tagged(pages.follow(&next)?);
     }
 }
 

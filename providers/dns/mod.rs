@@ -14,8 +14,8 @@ use futures_util::{StreamExt as _, stream};
 
 use crate::common::names;
 use crate::{
-    ADDRESS_KEYS, About, Address, BoxFuture, Cost, Instance, Key, Keys, Known, Lookup, Provider,
-    ResolveError, Seen,
+    ADDRESS_KEYS, About, Address, Cost, Definition, Instance, Key, Known, Lookup, ResolveError,
+    Seen,
 };
 
 const NAME: &str = "dns";
@@ -34,47 +34,26 @@ const KEYS: &[Key] = &[
     names::TYPE,
 ];
 
-#[derive(Debug)]
-pub(crate) struct DnsNames;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS],
+    cost: Cost::Names,
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for DnsNames {
-    fn name(&self) -> &'static str {
-        NAME
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let list = lookup.query.value("name").unwrap_or_default();
+    let asked = list.split(',').map(|name| known(lookup, name.trim()));
+    let asked: Vec<_> = asked.collect();
+    let mut known = stream::iter(asked).buffer_unordered(names::CONCURRENT_LOOKUPS);
+    let mut found = 0;
+    while let Some((name, known)) = known.next().await {
+        found += known.ips.len();
+        add(lookup, name, known, seen);
     }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
+    if let Some(error) = names::too_few(lookup, found) {
+        seen.gap("records", error);
     }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS]
-    }
-
-    fn cost(&self) -> Cost {
-        Cost::Names
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            let list = lookup.query.value("name").unwrap_or_default();
-            let asked = list.split(',').map(|name| known(lookup, name.trim()));
-            let asked: Vec<_> = asked.collect();
-            let mut known = stream::iter(asked).buffer_unordered(names::CONCURRENT_LOOKUPS);
-            let mut found = 0;
-            while let Some((name, known)) = known.next().await {
-                found += known.ips.len();
-                add(lookup, name, known, seen);
-            }
-            if let Some(error) = names::too_few(lookup, found) {
-                seen.gap("records", error);
-            }
-            Ok(())
-        })
-    }
+    Ok(())
 }
 
 async fn known<'n>(lookup: Lookup<'_>, name: &'n str) -> (&'n str, Known) {

@@ -22,8 +22,7 @@ mod tests;
 use std::time::Duration;
 
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, Command, Key, Keys, Kind, Lookup, Provider, Query,
-    ResolveError, Seen,
+    ADDRESS_KEYS, About, Command, Definition, Key, Kind, Lookup, Query, ResolveError, Seen,
 };
 
 use run::{kind, with_exit_status};
@@ -63,56 +62,37 @@ const KEYS: &[Key] = &[
 /// The operation name shown in errors and diagnostic output.
 const CALL: &str = "run the program";
 
-#[derive(Debug)]
-pub(crate) struct Program;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS],
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for Program {
-    fn name(&self) -> &'static str {
-        NAME
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let command = command(lookup)?;
+    let program = command.argv.first().cloned().unwrap_or_default();
+    let error = |kind| ResolveError::new(kind, NAME, CALL).with("program", &program);
+    let mut stderr = Vec::new();
+    let output = lookup.io.exec().run(command, None, &mut stderr).await;
+    let output = output
+        .map_err(|cause| run::with_last_line(error(kind(&cause)), &stderr).with_source(cause))?;
+    let is_partial = output.code == code(lookup.query) && output.code.is_some();
+    if output.code != Some(0) && !is_partial {
+        return Err(with_exit_status(error(Kind::Unavailable), &output));
     }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
+    let instances = printed::instances(&output.stdout, CALL).map_err(|why| {
+        with_exit_status(
+            error(Kind::Answer).with("reply", &format!("the output {why}")),
+            &output,
+        )
+    })?;
+    seen.instances.extend(instances);
+    if is_partial {
+        seen.gap(
+            "part of the program's results",
+            with_exit_status(error(Kind::Unavailable), &output),
+        );
     }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            let command = command(lookup)?;
-            let program = command.argv.first().cloned().unwrap_or_default();
-            let error = |kind| ResolveError::new(kind, NAME, CALL).with("program", &program);
-            let mut stderr = Vec::new();
-            let output = lookup.io.exec().run(command, None, &mut stderr).await;
-            let output = output.map_err(|cause| {
-                run::with_last_line(error(kind(&cause)), &stderr).with_source(cause)
-            })?;
-            let is_partial = output.code == code(lookup.query) && output.code.is_some();
-            if output.code != Some(0) && !is_partial {
-                return Err(with_exit_status(error(Kind::Unavailable), &output));
-            }
-            let instances = printed::instances(&output.stdout, CALL).map_err(|why| {
-                with_exit_status(
-                    error(Kind::Answer).with("reply", &format!("the output {why}")),
-                    &output,
-                )
-            })?;
-            seen.instances.extend(instances);
-            if is_partial {
-                seen.gap(
-                    "part of the program's results",
-                    with_exit_status(error(Kind::Unavailable), &output),
-                );
-            }
-            Ok(())
-        })
-    }
+    Ok(())
 }
 
 fn command(lookup: Lookup<'_>) -> Result<Command, ResolveError> {

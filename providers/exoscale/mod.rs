@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 
 use crate::common::machine::{self, Cloud, group};
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Kind, Lookup, Provider,
-    Query, QueryError, ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Key, Kind, Lookup, ResolveError, Rest,
+    Seen, escape,
 };
 
 const ABOUT: About = About {
@@ -43,38 +43,14 @@ const KEYS: &[Key] = &[
 
 const OPERATION: &str = "list-instances";
 
-#[derive(Debug)]
-pub(crate) struct Exoscale;
-
-impl Provider for Exoscale {
-    fn name(&self) -> &'static str {
-        "exoscale"
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        group::check(query, &["tag_key", "tag_value"])
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4, AddressKind::PublicV4]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    check: |query| group::check(query, &["tag_key", "tag_value"]),
+    order: |_| &[AddressKind::PrivateV4, AddressKind::PublicV4],
+    ..Definition::new("exoscale", &ABOUT, |lookup, seen| {
         Box::pin(read(lookup, seen))
-    }
-}
+    })
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = Rest::open(lookup, "https://api.exoscale.com").await?;

@@ -5,7 +5,7 @@
 //! accessed in 2026. If one of several files cannot be read or is invalid, the result is marked as
 //! incomplete; if it is the only file, the lookup fails. An empty file counts as invalid, because
 //! another program may be writing it. To list no hosts, write `[]` or a comment. Every host gets
-//! the tags `file` and `file_modified` (seconds since 1970). [`Provider::folders`] names the
+//! the tags `file` and `file_modified` (seconds since 1970). [`crate::folders`] names the
 //! directories to watch for changes.
 
 mod format;
@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, Cost, File, Instance, Key, Keys, Kind, Lookup, Provider, Query,
-    ResolveError, Seen, decode_text,
+    ADDRESS_KEYS, About, Cost, Definition, File, Instance, Key, Kind, Lookup, Query, ResolveError,
+    Seen, decode_text,
 };
 use format::Format;
 
@@ -52,46 +52,26 @@ const KEYS: &[Key] = &[
 /// The operation name shown in errors and diagnostic output.
 const CALL: &str = "read the file";
 
-#[derive(Debug)]
-pub(crate) struct FileList;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS],
+    folders,
+    cost: Cost::Nothing,
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for FileList {
-    fn name(&self) -> &'static str {
-        NAME
-    }
+fn folders(query: &Query) -> Vec<PathBuf> {
+    let paths = query.items("path");
+    let mut folders: Vec<PathBuf> = paths.map(|path| folder(path).to_owned()).collect();
+    folders.sort_unstable();
+    folders.dedup();
+    folders
+}
 
-    fn about(&self) -> &'static About {
-        &ABOUT
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    for pattern in lookup.query.items("path") {
+        read_files(lookup, pattern, seen).await;
     }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS]
-    }
-
-    fn folders(&self, query: &Query) -> Vec<PathBuf> {
-        let paths = query.items("path");
-        let mut folders: Vec<PathBuf> = paths.map(|path| folder(path).to_owned()).collect();
-        folders.sort_unstable();
-        folders.dedup();
-        folders
-    }
-
-    fn cost(&self) -> Cost {
-        Cost::Nothing
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            for pattern in lookup.query.items("path") {
-                read_files(lookup, pattern, seen).await;
-            }
-            Ok(())
-        })
-    }
+    Ok(())
 }
 
 /// Reads each file that matches `pattern`. If a file is unreadable, marks the result as incomplete.

@@ -35,8 +35,7 @@ mod zones;
 use std::sync::Arc;
 
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Keys, Lookup, Machines, Pace, Provider,
-    Query, QueryError, ResolveError, Seen,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Lookup, Pace, ResolveError, Seen,
 };
 
 use keys::Settings;
@@ -51,47 +50,15 @@ const ABOUT: About = About {
     link: "https://cloud.google.com/compute/docs/reference/rest/v1/instances/aggregatedList",
 };
 
-#[derive(Debug)]
-pub(crate) struct Gce;
-
-impl Provider for Gce {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4, AddressKind::PrivateV6]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        Settings::from_query(query).map(|_settings| ())
-    }
-
-    fn pace(&self, _query: &Query) -> Pace {
-        // The quota differs between projects, so this is the pace of EC2.
-        Pace::every(1)
-    }
-
-    fn machines(&self) -> Option<Arc<dyn Machines>> {
-        Some(Arc::new(own::Instances))
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    order: |_| &[AddressKind::PrivateV4, AddressKind::PrivateV6],
+    check: |query| Settings::from_query(query).map(drop),
+    // The quota differs between projects, so this is the pace of EC2.
+    pace: |_| Pace::every(1),
+    machines: || Some(Arc::new(own::Instances)),
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let mut settings =

@@ -16,8 +16,8 @@ mod robot;
 mod tests;
 
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Keys, Lookup, Pace, Provider, Query,
-    QueryError, ResolveError, Seen,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Lookup, Pace, Query, ResolveError,
+    Seen,
 };
 
 const NAME: &str = "hetzner";
@@ -29,49 +29,26 @@ const ABOUT: About = About {
     link: "https://docs.hetzner.cloud/reference/cloud",
 };
 
-#[derive(Debug)]
-pub(crate) struct Hetzner;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    check: keys::check,
+    order: |_| &[AddressKind::PrivateV4, AddressKind::PublicV4],
+    pace,
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for Hetzner {
-    fn name(&self) -> &'static str {
-        NAME
+fn pace(query: &Query) -> Pace {
+    if keys::is_robot(query) {
+        robot::PACE
+    } else {
+        Pace::default()
     }
+}
 
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        keys::check(query)
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4, AddressKind::PublicV4]
-    }
-
-    fn pace(&self, query: &Query) -> Pace {
-        if keys::is_robot(query) {
-            robot::PACE
-        } else {
-            Pace::default()
-        }
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            if keys::is_robot(lookup.query) {
-                robot::read(lookup, seen).await
-            } else {
-                cloud::read(lookup, seen).await
-            }
-        })
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    if keys::is_robot(lookup.query) {
+        robot::read(lookup, seen).await
+    } else {
+        cloud::read(lookup, seen).await
     }
 }

@@ -14,8 +14,8 @@ use reqwest::Url;
 use crate::common::list::{self, Entry};
 use crate::common::options::check_url;
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, HTTP_KEYS, Key, Keys, Kind, LOGIN_KEYS, Lookup, Provider,
-    ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, Definition, HTTP_KEYS, Key, Kind, LOGIN_KEYS, Lookup, ResolveError, Rest,
+    Seen,
 };
 
 const NAME: &str = "http";
@@ -33,48 +33,30 @@ const KEYS: &[Key] =
 /// The operation name shown in errors and diagnostic output.
 const OPERATION: &str = "get the list";
 
-#[derive(Debug)]
-pub(crate) struct HttpList;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS, LOGIN_KEYS],
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for HttpList {
-    fn name(&self) -> &'static str {
-        NAME
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let text = lookup.query.value("url").unwrap_or_default();
+    let url = Url::parse(text).map_err(|error| {
+        let invalid = ResolveError::new(Kind::Query, NAME, "check the query");
+        invalid.with("url", &error.to_string())
+    })?;
+    let base = url.origin().ascii_serialization();
+    let rest = Rest::open(lookup, &base).await?.with_login().await?;
+    let mut call = rest.get(OPERATION, url.path());
+    for (name, value) in url.query_pairs() {
+        call = call.query(&name, &value);
     }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS, LOGIN_KEYS]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            let text = lookup.query.value("url").unwrap_or_default();
-            let url = Url::parse(text).map_err(|error| {
-                let invalid = ResolveError::new(Kind::Query, NAME, "check the query");
-                invalid.with("url", &error.to_string())
-            })?;
-            let base = url.origin().ascii_serialization();
-            let rest = Rest::open(lookup, &base).await?.with_login().await?;
-            let mut call = rest.get(OPERATION, url.path());
-            for (name, value) in url.query_pairs() {
-                call = call.query(&name, &value);
-            }
-            let list: Vec<Entry> = call.header("accept", "application/json").json().await?;
-            let instances = list::instances(list, OPERATION).map_err(|why| {
-                let error = rest.error(Kind::Answer, OPERATION);
-                error.with("reply", &format!("the list {why}"))
-            })?;
-            seen.instances.extend(instances);
-            Ok(())
-        })
-    }
+    let list: Vec<Entry> = call.header("accept", "application/json").json().await?;
+    let instances = list::instances(list, OPERATION).map_err(|why| {
+        let error = rest.error(Kind::Answer, OPERATION);
+        error.with("reply", &format!("the list {why}"))
+    })?;
+    seen.instances.extend(instances);
+    Ok(())
 }
 
 fn check_list_url(text: &str) -> Result<(), String> {

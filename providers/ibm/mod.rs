@@ -16,8 +16,8 @@ use serde_json::json;
 use crate::common::machine::{self, Cloud, group};
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Kind, Lookup, Pages,
-    Provider, Query, QueryError, ResolveError, Rest, Secret, Seen, escape, judge_status,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Key, Kind, Lookup, Pages,
+    ResolveError, Rest, Secret, Seen, escape, judge_status,
 };
 
 const ABOUT: About = About {
@@ -50,38 +50,12 @@ const INSTANCES: &str = "list instances";
 
 const TAGGED: &str = "search for the tag";
 
-#[derive(Debug)]
-pub(crate) struct Ibm;
-
-impl Provider for Ibm {
-    fn name(&self) -> &'static str {
-        "ibm"
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        group::check(query, &["tag_name"])
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    check: |query| group::check(query, &["tag_name"]),
+    order: |_| &[AddressKind::PrivateV4],
+    ..Definition::new("ibm", &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let private = if options::is_private(lookup) {

@@ -29,8 +29,8 @@ use crate::common::answer::NOT_READY;
 use crate::common::host_port;
 use crate::common::machine::group;
 use crate::{
-    ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Machines,
-    Pace, Provider, Query, QueryError, ResolveError, Seen, Starting, escape, judge_status,
+    ADDRESS_KEYS, About, Address, Definition, HTTP_KEYS, Instance, Kind, Lookup, Pace, Query,
+    ResolveError, Seen, Starting, escape, judge_status,
 };
 
 const NAME: &str = "k8s";
@@ -42,51 +42,28 @@ const ABOUT: About = About {
     link: "https://kubernetes.io/docs/reference/kubernetes-api/",
 };
 
-#[derive(Debug)]
-pub(crate) struct Kubernetes;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    check: keys::check,
+    pace,
+    machines: || Some(Arc::new(own::Pods)),
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for Kubernetes {
-    fn name(&self) -> &'static str {
-        NAME
+fn pace(query: &Query) -> Pace {
+    match query.value("source") {
+        Some("ordinal" | "service_dns") => Pace::default(),
+        // There is no quota, but a list may read all pods of the namespace from etcd.
+        _ => Pace::every(1),
     }
+}
 
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        keys::check(query)
-    }
-
-    fn pace(&self, query: &Query) -> Pace {
-        match query.value("source") {
-            Some("ordinal" | "service_dns") => Pace::default(),
-            // There is no quota, but a list may read all pods of the namespace from etcd.
-            _ => Pace::every(1),
-        }
-    }
-
-    fn machines(&self) -> Option<Arc<dyn Machines>> {
-        Some(Arc::new(own::Pods))
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            match lookup.query.value("source") {
-                Some("ordinal") => names::ordinals(lookup, seen).await,
-                Some("service_dns") => names::service(lookup, seen).await,
-                Some("endpointslice") => endpoints(lookup, seen).await,
-                _ => pods(lookup, seen).await,
-            }
-        })
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    match lookup.query.value("source") {
+        Some("ordinal") => names::ordinals(lookup, seen).await,
+        Some("service_dns") => names::service(lookup, seen).await,
+        Some("endpointslice") => endpoints(lookup, seen).await,
+        _ => pods(lookup, seen).await,
     }
 }
 

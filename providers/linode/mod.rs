@@ -17,8 +17,8 @@ use serde::de::DeserializeOwned;
 use crate::common::options;
 use crate::common::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Instance, Key, Keys, Kind, Lookup, Pages,
-    Provider, Query, ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, Call, Definition, Instance, Key, Kind, Lookup, Query, ResolveError, Rest,
+    Seen,
 };
 
 const NAME: &str = "linode";
@@ -44,34 +44,11 @@ const VPC: &str = "list addresses in VPCs";
 /// Page size, the maximum that the API allows.
 const PAGE: &str = "500";
 
-#[derive(Debug)]
-pub(crate) struct Linode;
-
-impl Provider for Linode {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        keys::ORDER
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    order: |_| keys::ORDER,
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let token = lookup.needed_secret("api_token").await?;

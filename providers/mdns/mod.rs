@@ -18,8 +18,8 @@ use hickory_proto::rr::Name;
 use crate::common::keys::{BOOLEANS, go_bool};
 use crate::common::time;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Cost, Key, Keys, Kind, Lookup, Provider, Query,
-    QueryError, ResolveError, Seen,
+    ADDRESS_KEYS, About, AddressKind, Cost, Definition, Key, Kind, Lookup, Query, QueryError,
+    ResolveError, Seen,
 };
 
 use records::Records;
@@ -62,49 +62,28 @@ const QUIET_ROUNDS: u32 = 2;
 /// The default timeout, as in go-discover.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-#[derive(Debug)]
-pub(crate) struct Mdns;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS],
+    cost: Cost::Names,
+    check,
+    order,
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for Mdns {
-    fn name(&self) -> &'static str {
-        NAME
+fn check(query: &Query) -> Result<(), QueryError> {
+    match (is_off(query, "v4"), is_off(query, "v6")) {
+        (true, true) => Err(query.refusal("v6", "and `v4` cannot both be false")),
+        _ => Ok(()),
     }
+}
 
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS]
-    }
-
-    fn cost(&self) -> Cost {
-        Cost::Names
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        match (is_off(query, "v4"), is_off(query, "v6")) {
-            (true, true) => Err(query.refusal("v6", "and `v4` cannot both be false")),
-            _ => Ok(()),
-        }
-    }
-
-    /// IPv6 first, as in go-discover.
-    fn order(&self, query: &Query) -> &'static [AddressKind] {
-        use AddressKind::{PrivateV4, PrivateV6, PublicV4, PublicV6};
-        match (is_off(query, "v4"), is_off(query, "v6")) {
-            (true, _) => &[PrivateV6, PublicV6],
-            (_, true) => &[PrivateV4, PublicV4],
-            _ => &[PrivateV6, PublicV6, PrivateV4, PublicV4],
-        }
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
+/// IPv6 first, as in go-discover.
+fn order(query: &Query) -> &'static [AddressKind] {
+    use AddressKind::{PrivateV4, PrivateV6, PublicV4, PublicV6};
+    match (is_off(query, "v4"), is_off(query, "v6")) {
+        (true, _) => &[PrivateV6, PublicV6],
+        (_, true) => &[PrivateV4, PublicV4],
+        _ => &[PrivateV6, PublicV6, PrivateV4, PublicV4],
     }
 }
 

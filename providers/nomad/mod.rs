@@ -12,8 +12,8 @@ use serde::Deserialize;
 
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, Address, BoxFuture, Instance, Key, Keys, Lookup, Provider, ResolveError,
-    Rest, Seen, escape,
+    ADDRESS_KEYS, About, Address, Definition, Instance, Key, Lookup, ResolveError, Rest, Seen,
+    escape,
 };
 
 const NAME: &str = "nomad";
@@ -70,50 +70,32 @@ struct Registration {
     port: u16,
 }
 
-#[derive(Debug)]
-pub(crate) struct Nomad;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for Nomad {
-    fn name(&self) -> &'static str {
-        NAME
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let name = lookup.io.environment().value("NOMAD_TLS_SERVER_NAME");
+    let mut rest = Rest::open(lookup, AGENT).await?.with_server_name(name);
+    if let Some(token) = lookup.secret("token").await? {
+        rest = rest.with_header("x-nomad-token", &token);
     }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
+    let service = lookup.query.value("service").unwrap_or_default();
+    let path = format!("v1/service/{}", escape(service));
+    let mut call = rest.get(OPERATION, &path);
+    for key in ["namespace", "region"] {
+        if let Some(value) = lookup.value(key) {
+            crate::common::machine::searched(lookup, key, &value);
+            call = call.query(key, &value);
+        }
     }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            let name = lookup.io.environment().value("NOMAD_TLS_SERVER_NAME");
-            let mut rest = Rest::open(lookup, AGENT).await?.with_server_name(name);
-            if let Some(token) = lookup.secret("token").await? {
-                rest = rest.with_header("x-nomad-token", &token);
-            }
-            let service = lookup.query.value("service").unwrap_or_default();
-            let path = format!("v1/service/{}", escape(service));
-            let mut call = rest.get(OPERATION, &path);
-            for key in ["namespace", "region"] {
-                if let Some(value) = lookup.value(key) {
-                    crate::common::machine::searched(lookup, key, &value);
-                    call = call.query(key, &value);
-                }
-            }
-            let registrations: Vec<Registration> = call.json().await?;
-            let tag = lookup.query.value("tag");
-            let registrations = registrations.into_iter();
-            seen.instances
-                .extend(registrations.map(|one| one.instance(tag)));
-            Ok(())
-        })
-    }
+    let registrations: Vec<Registration> = call.json().await?;
+    let tag = lookup.query.value("tag");
+    let registrations = registrations.into_iter();
+    seen.instances
+        .extend(registrations.map(|one| one.instance(tag)));
+    Ok(())
 }
 
 fn check_address(text: &str) -> Result<(), String> {

@@ -19,8 +19,8 @@ use serde::de::DeserializeOwned;
 use crate::common::machine::group::INSTANCE_ID;
 use crate::common::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Lookup, Pages,
-    Provider, Query, ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Instance, Key, Lookup, Pages,
+    ResolveError, Rest, Seen, escape,
 };
 
 const NAME: &str = "oci";
@@ -63,34 +63,11 @@ const ATTACHMENTS: &str = "ListVnicAttachments";
 
 const VNIC: &str = "GetVnic";
 
-#[derive(Debug)]
-pub(crate) struct Oracle;
-
-impl Provider for Oracle {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    order: |_| &[AddressKind::PrivateV4],
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let (rest, compartment) = login::open(lookup).await?;

@@ -19,8 +19,8 @@ use std::time::Duration;
 use crate::common::machine::group;
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Key, Keys, Lookup, Pace, Pages, Provider, Query,
-    QueryError, ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, AddressKind, Definition, Key, Lookup, Pace, Pages, ResolveError, Rest,
+    Seen,
 };
 
 const NAME: &str = "os";
@@ -42,49 +42,20 @@ const OPERATION: &str = "list servers";
 /// Requested page size. A cloud may return fewer servers, with a link to the next page.
 const PAGE: &str = "1000";
 
-#[derive(Debug)]
-pub(crate) struct OpenStack;
-
-impl Provider for OpenStack {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        keys::check(query)
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        // Fall back to public addresses, because some networks give a server a public address
-        // directly. OVH's `Ext-Net` is an example.
-        &AddressKind::ALL
-    }
-
-    fn pace(&self, _query: &Query) -> Pace {
-        // Wait a long time after rejected credentials: many clouds lock a user after a few failed
-        // logins.
-        Pace {
-            refused: Duration::from_mins(5),
-            ..Pace::default()
-        }
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    check: keys::check,
+    // Fall back to public addresses, because some networks give a server a public address
+    // directly. OVH's `Ext-Net` is an example.
+    order: |_| &AddressKind::ALL,
+    // Wait a long time after rejected credentials: many clouds lock a user after a few failed
+    // logins.
+    pace: |_| Pace {
+        refused: Duration::from_mins(5),
+        ..Pace::default()
+    },
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = login::compute(lookup).await?;

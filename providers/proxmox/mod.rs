@@ -16,8 +16,8 @@ use tokio::time::timeout;
 use crate::common::options::{check_host, host_url};
 use crate::common::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
-    Notes, Provider, Query, ResolveError, Rest, Secret, Seen,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Instance, Key, Kind, Lookup, Notes,
+    ResolveError, Rest, Secret, Seen,
 };
 
 const NAME: &str = "proxmox";
@@ -57,34 +57,11 @@ const GUEST_AGENT_WAIT: Duration = Duration::from_secs(4);
 /// The port of the API.
 const PORT: u16 = 8006;
 
-#[derive(Debug)]
-pub(crate) struct Proxmox;
-
-impl Provider for Proxmox {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &AddressKind::ALL
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    order: |_| &AddressKind::ALL,
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let host = match lookup.query.value("host") {

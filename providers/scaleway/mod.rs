@@ -18,8 +18,8 @@ use std::collections::BTreeSet;
 use crate::common::machine::{self, Cloud};
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Kind, Lookup, Pages, Provider,
-    Query, ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, Call, Definition, Key, Kind, Lookup, Pages, ResolveError,
+    Rest, Seen, escape,
 };
 
 const NAME: &str = "scaleway";
@@ -42,34 +42,11 @@ const ADDRESSES: &str = "list addresses in private networks";
 /// Page size, the maximum that the API allows.
 const PAGE: usize = 100;
 
-#[derive(Debug)]
-pub(crate) struct Scaleway;
-
-impl Provider for Scaleway {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    order: |_| &[AddressKind::PrivateV4],
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let token = lookup.needed_secret("token").await?;

@@ -19,8 +19,8 @@ use futures_util::{StreamExt as _, stream};
 
 use crate::common::{host_port, names};
 use crate::{
-    ADDRESS_KEYS, About, Address, BoxFuture, Cost, Host, Instance, Key, Keys, Kind, Known, Lookup,
-    Provider, Query, QueryError, Record, RecordData, RecordKind, ResolveError, Seen,
+    ADDRESS_KEYS, About, Address, Cost, Definition, Host, Instance, Key, Kind, Known, Lookup,
+    Query, QueryError, Record, RecordData, RecordKind, ResolveError, Seen,
 };
 
 const NAME: &str = "srv";
@@ -53,63 +53,41 @@ const KEYS: &[Key] = &[
     names::TYPE,
 ];
 
-#[derive(Debug)]
-pub(crate) struct Services;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS],
+    check,
+    cost: Cost::Names,
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for Services {
-    fn name(&self) -> &'static str {
-        NAME
+fn check(query: &Query) -> Result<(), QueryError> {
+    let has = |key: &str| query.value(key).is_some();
+    let invalid = |key, why: &str| Err(query.refusal(key, why));
+    let missing = |key| {
+        Err(QueryError::MissingKey {
+            provider: NAME,
+            key,
+        })
+    };
+    if has("name") && (has("service") || has("domain") || has("proto")) {
+        return invalid(
+            "name",
+            "cannot be combined with `service`, `proto` and `domain`",
+        );
     }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
+    if !has("name") && !has("service") {
+        return missing("service");
     }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS]
+    if !has("name") && !has("domain") {
+        return missing("domain");
     }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        let has = |key: &str| query.value(key).is_some();
-        let invalid = |key, why: &str| Err(query.refusal(key, why));
-        let missing = |key| {
-            Err(QueryError::MissingKey {
-                provider: NAME,
-                key,
-            })
-        };
-        if has("name") && (has("service") || has("domain") || has("proto")) {
-            return invalid(
-                "name",
-                "cannot be combined with `service`, `proto` and `domain`",
-            );
-        }
-        if !has("name") && !has("service") {
-            return missing("service");
-        }
-        if !has("name") && !has("domain") {
-            return missing("domain");
-        }
-        if is_names(query) && (has("addr") || has("network") || has("type")) {
-            return invalid(
-                "targets",
-                "must be `addresses` if `addr`, `network` or `type` is set",
-            );
-        }
-        Ok(())
+    if is_names(query) && (has("addr") || has("network") || has("type")) {
+        return invalid(
+            "targets",
+            "must be `addresses` if `addr`, `network` or `type` is set",
+        );
     }
-
-    fn cost(&self) -> Cost {
-        Cost::Names
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
+    Ok(())
 }
 
 /// An SRV record whose target is not resolved yet. The addresses of `host` are later added to

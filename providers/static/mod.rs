@@ -9,8 +9,8 @@ mod tests;
 
 use crate::common::list;
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, Cost, Instance, Key, Keys, Lookup, Provider, Query, QueryError,
-    ResolveError, Seen,
+    ADDRESS_KEYS, About, Cost, Definition, Instance, Key, Lookup, Query, QueryError, ResolveError,
+    Seen,
 };
 
 const NAME: &str = "static";
@@ -27,40 +27,19 @@ const KEYS: &[Key] = &[Key::required(
     "addresses or names, each with an optional port, separated by commas",
 )];
 
-#[derive(Debug)]
-pub(crate) struct Static;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS],
+    check: |query| instances(query).map(drop),
+    cost: Cost::Nothing,
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| {
+        Box::pin(std::future::ready(read(lookup, seen)))
+    })
+};
 
-impl Provider for Static {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        instances(query).map(drop)
-    }
-
-    fn cost(&self) -> Cost {
-        Cost::Nothing
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        let found = instances(lookup.query).map_err(|error| ResolveError::query(NAME, error));
-        Box::pin(std::future::ready(found.map(|found| {
-            seen.instances.extend(found);
-        })))
-    }
+fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let found = instances(lookup.query).map_err(|error| ResolveError::query(NAME, error))?;
+    seen.instances.extend(found);
+    Ok(())
 }
 
 fn instances(query: &Query) -> Result<Vec<Instance>, QueryError> {

@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 use crate::common::machine::{Account, Cloud, group};
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Lookup, Pages, Provider,
-    Query, QueryError, ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Key, Lookup, Pages, ResolveError,
+    Rest, Seen,
 };
 
 const NAME: &str = "tencentcloud";
@@ -68,38 +68,12 @@ const ACTION: sign::Action = sign::Action {
 /// Page size, the maximum that the API allows.
 const PAGE: usize = 100;
 
-#[derive(Debug)]
-pub(crate) struct TencentCloud;
-
-impl Provider for TencentCloud {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        group::check(query, &["tag_key", "tag_value"])
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(read(lookup, seen))
-    }
-}
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    check: |query| group::check(query, &["tag_key", "tag_value"]),
+    order: |_| &[AddressKind::PrivateV4],
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = Rest::open(lookup, ENDPOINT).await?;

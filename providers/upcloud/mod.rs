@@ -12,8 +12,8 @@ mod tests;
 use crate::common::machine::group;
 use crate::common::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Lookup, Provider,
-    Query, QueryError, ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Instance, Key, Lookup, ResolveError,
+    Rest, Seen, escape,
 };
 
 const ABOUT: About = About {
@@ -39,38 +39,14 @@ const ENDPOINT: &str = "https://api.upcloud.com";
 
 const OPERATION: &str = "list servers";
 
-#[derive(Debug)]
-pub(crate) struct UpCloud;
-
-impl Provider for UpCloud {
-    fn name(&self) -> &'static str {
-        "upcloud"
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn check(&self, query: &Query) -> Result<(), QueryError> {
-        group::check(query, &["tag_key", "tag_value"])
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4, AddressKind::PublicV4]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    check: |query| group::check(query, &["tag_key", "tag_value"]),
+    order: |_| &[AddressKind::PrivateV4, AddressKind::PublicV4],
+    ..Definition::new("upcloud", &ABOUT, |lookup, seen| {
         Box::pin(read(lookup, seen))
-    }
-}
+    })
+};
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let token = lookup.needed_secret("api_token").await?;

@@ -18,8 +18,8 @@ use serde_json::json;
 
 use crate::common::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Pace,
-    Provider, Query, ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Instance, Kind, Lookup, Pace,
+    ResolveError, Rest, Seen, escape,
 };
 
 const NAME: &str = "vsphere";
@@ -40,50 +40,26 @@ const GUEST: &str = "list addresses of a guest";
 /// Maximum number of machines per list request. Each id adds about ten characters to the URL.
 const BATCH_SIZE: usize = 100;
 
-#[derive(Debug)]
-pub(crate) struct VSphere;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    order: |_| &AddressKind::ALL,
+    // Wait a long time after rejected credentials: by default, vCenter locks a user after five
+    // failed logins within three minutes.
+    pace: |_| Pace {
+        refused: Duration::from_mins(5),
+        ..Pace::default()
+    },
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for VSphere {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[keys::KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &AddressKind::ALL
-    }
-
-    fn pace(&self, _query: &Query) -> Pace {
-        // Wait a long time after rejected credentials: by default, vCenter locks a user after five
-        // failed logins within three minutes.
-        Pace {
-            refused: Duration::from_mins(5),
-            ..Pace::default()
-        }
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            let rest = session::open(lookup).await?;
-            let outcome = read(&rest, seen).await;
-            session::close(&rest).await;
-            outcome
-        })
-    }
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let rest = session::open(lookup).await?;
+    let outcome = read_tagged(&rest, seen).await;
+    session::close(&rest).await;
+    outcome
 }
 
-async fn read(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+async fn read_tagged(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let tag = session::tag(rest).await?;
     let call = rest.post(TAGGED, "api/cis/tagging/tag-association");
     let call = call.query("action", "list-attached-objects-on-tags");

@@ -11,8 +11,8 @@ mod tests;
 
 use crate::common::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
-    Pages, Provider, Query, ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Instance, Key, Kind, Lookup, Pages,
+    ResolveError, Rest, Seen, escape,
 };
 
 const NAME: &str = "vultr";
@@ -43,51 +43,30 @@ const METAL: &str = "list bare metal servers";
 /// Page size, the maximum that the API allows.
 const PAGE: &str = "500";
 
-#[derive(Debug)]
-pub(crate) struct Vultr;
+pub(crate) const PROVIDER: Definition = Definition {
+    keys: &[KEYS, ADDRESS_KEYS, HTTP_KEYS],
+    order: |_| &[AddressKind::PrivateV4],
+    ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
+};
 
-impl Provider for Vultr {
-    fn name(&self) -> &'static str {
-        NAME
+async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let key = lookup.needed_secret("api_key").await?;
+    let rest = Rest::open(lookup, ENDPOINT).await?.with_bearer(&key);
+    list(&rest, OPERATION, "v2/instances", &mut seen.instances).await?;
+    let mut metal = Vec::new();
+    match list(&rest, METAL, "v2/bare-metals", &mut metal).await {
+        Ok(()) => {}
+        // A key that may read only instances must still get a complete answer.
+        Err(error) if error.kind() == Kind::Denied || error.is_not_found() => {
+            lookup
+                .io
+                .searched("the instances only (bare metal cannot be read)");
+        }
+        Err(error) => seen.gap("bare metal servers", error),
     }
-
-    fn about(&self) -> &'static About {
-        &ABOUT
-    }
-
-    fn keys(&self) -> Keys {
-        &[KEYS, ADDRESS_KEYS, HTTP_KEYS]
-    }
-
-    fn order(&self, _query: &Query) -> &'static [AddressKind] {
-        &[AddressKind::PrivateV4]
-    }
-
-    fn read<'a>(
-        &'a self,
-        lookup: Lookup<'a>,
-        seen: &'a mut Seen,
-    ) -> BoxFuture<'a, Result<(), ResolveError>> {
-        Box::pin(async move {
-            let key = lookup.needed_secret("api_key").await?;
-            let rest = Rest::open(lookup, ENDPOINT).await?.with_bearer(&key);
-            list(&rest, OPERATION, "v2/instances", &mut seen.instances).await?;
-            let mut metal = Vec::new();
-            match list(&rest, METAL, "v2/bare-metals", &mut metal).await {
-                Ok(()) => {}
-                // A key that may read only instances must still get a complete answer.
-                Err(error) if error.kind() == Kind::Denied || error.is_not_found() => {
-                    lookup
-                        .io
-                        .searched("the instances only (bare metal cannot be read)");
-                }
-                Err(error) => seen.gap("bare metal servers", error),
-            }
-            let each = metal.into_iter().map(|server| with_vpcs(&rest, server));
-            add_details(seen, "bare metal server", each.collect()).await;
-            Ok(())
-        })
-    }
+    let each = metal.into_iter().map(|server| with_vpcs(&rest, server));
+    add_details(seen, "bare metal server", each.collect()).await;
+    Ok(())
 }
 
 /// Appends the machines of every page of a list to `found`.

@@ -73,6 +73,7 @@ const PROVIDER_MODULES: Levels = &[
     ("provider", 4),
     ("options", 5),
     ("names", 5),
+    ("definition", 5),
     ("mock", 6),
     ("rest", 7),
     ("cloud", 5),
