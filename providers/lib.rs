@@ -54,8 +54,8 @@
 //! 7. Do not log, start tasks, sleep or retry. Do all input and output through [`Io`].
 //! 8. Test with recorded answers in their real form (`tests/mock`), and check each request. The
 //!    provider `http` is an example.
-//! 9. Add a line to `common/conformance/samples.rs` with a query and a good answer. The conformance
-//!    suite plays it, and then every kind of bad answer.
+//! 9. Add a line to `common/conformance/tests/samples.rs` with a query and a good answer. The
+//!    conformance suite plays it, and then every kind of bad answer.
 //!
 //! Providers in other crates do the same and are added to a [`Registry`]. The suite is the module
 //! `conformance`, behind the feature of that name.

@@ -327,18 +327,6 @@ impl Config {
         }
         ports
     }
-
-    /// Returns the TCP addresses on which the API serves plain HTTP.
-    pub fn http_binds(&self) -> Vec<SocketAddr> {
-        let ports = self.api_ports().into_iter();
-        let plain = ports.filter(|port| !port.is_tls);
-        plain
-            .filter_map(|port| match port.place {
-                ApiPlace::Tcp(addr) => Some(addr),
-                ApiPlace::Socket(_) => None,
-            })
-            .collect()
-    }
 }
 
 /// Inserts a value at a dotted path: `ports.http` becomes `{"ports": {"http": value}}`.

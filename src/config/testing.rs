@@ -70,3 +70,18 @@ pub fn smallest_rule(kind: &str) -> BTreeMap<&'static str, &'static str> {
     let fields = fields.split(' ');
     fields.filter_map(|field| field.split_once('=')).collect()
 }
+
+#[cfg(test)]
+impl crate::Config {
+    /// Returns the TCP addresses on which the API serves plain HTTP.
+    pub(crate) fn http_binds(&self) -> Vec<std::net::SocketAddr> {
+        let ports = self.api_ports().into_iter();
+        let plain = ports.filter(|port| !port.is_tls);
+        plain
+            .filter_map(|port| match port.place {
+                crate::ApiPlace::Tcp(addr) => Some(addr),
+                crate::ApiPlace::Socket(_) => None,
+            })
+            .collect()
+    }
+}

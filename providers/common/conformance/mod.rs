@@ -27,18 +27,14 @@
 //! It cannot check whether requests and fields are those of the vendor's documentation.
 
 mod bad;
-#[cfg(test)]
-pub(crate) mod builtin;
 mod cancel;
 mod pages;
 mod sample;
-#[cfg(test)]
-mod samples;
 mod secrets;
 mod server;
 mod table;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use bad::Bad;
 pub use sample::Sample;

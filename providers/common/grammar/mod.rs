@@ -8,8 +8,6 @@
 //! Everything that this module writes can be parsed again. The string's length and its number of
 //! keys are limited.
 
-#[cfg(test)]
-mod cases;
 mod error;
 mod picture;
 mod quoted;
@@ -49,23 +47,7 @@ pub(crate) struct Reading {
     pub(crate) error: Option<GrammarError>,
 }
 
-/// Reads the pairs of a config string in their order. An empty string has none.
-///
-/// # Errors
-/// [`GrammarError`] at the first violation of the grammar.
-#[cfg(test)]
-pub(crate) fn parse(text: &str) -> Result<Pairs, GrammarError> {
-    let Reading { pairs, error } = read(text);
-    match error {
-        Some(error) => Err(error),
-        None => Ok(pairs
-            .into_iter()
-            .map(|pair| (pair.key, pair.value))
-            .collect()),
-    }
-}
-
-/// Like [`parse`], but also returns each pair's position, and keeps the pairs before an error.
+/// Reads the pairs of a config string in their order, with their positions, up to the first error.
 pub(crate) fn read(text: &str) -> Reading {
     let mut pairs = Vec::new();
     let outcome = if text.len() > TEXT_BYTES_MAX {
@@ -122,7 +104,7 @@ fn read_pairs(text: &str, pairs: &mut Vec<Pair>) -> Result<(), (usize, Mistake)>
     Ok(())
 }
 
-/// Formats `pairs` as a config string that [`parse`] reads back unchanged. The keys must be unique.
+/// Formats `pairs` as a config string that [`read`] reads back unchanged. The keys must be unique.
 pub(crate) fn write<'a>(
     f: &mut impl fmt::Write,
     pairs: impl IntoIterator<Item = (&'a str, &'a str)>,

@@ -30,8 +30,6 @@
 //! not ask at the same moment.
 
 mod cache;
-#[cfg(test)]
-mod fleet;
 mod pace;
 mod source;
 #[cfg(test)]

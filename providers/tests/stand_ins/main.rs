@@ -20,7 +20,7 @@ mod ec2;
 mod eventually;
 mod http_sd;
 mod kubernetes;
-#[path = "../../common/io/dns/server.rs"]
+#[path = "../../common/io/dns/tests/server.rs"]
 #[expect(dead_code, reason = "the unit tests use the rest")]
 mod name_server;
 mod program;

@@ -7,8 +7,6 @@ mod cursor;
 mod hcl;
 mod json;
 mod number;
-#[cfg(test)]
-mod properties;
 mod quoted;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! The reported changes.
 
 mod cache;
+mod fleet;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;

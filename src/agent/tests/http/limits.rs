@@ -59,7 +59,7 @@ const OTHERS: &[(&str, &str, &str)] = &[
     ("gossip keys", "src/gossip/keys.rs", "keyring_holds_nine_keys"),
     ("live members", "src/gossip/wire/message.rs", "list_of_too_many_records_is_malformed"),
     ("other datacenters", "src/autojoin/peers/datacenters/tests.rs", "datacenters_and_hints_are_limited"),
-    ("a `provider=` string", "providers/common/grammar/tests.rs", "text_length_limit_is_exact"),
+    ("a `provider=` string", "providers/common/grammar/tests/mod.rs", "text_length_limit_is_exact"),
     ("one lookup", "providers/aws/tests/failures.rs", "response_size_limit_is_exact"),
     ("YAML", "providers/common/yaml.rs", "document_may_reach_the_limits"),
 ];

@@ -1,12 +1,12 @@
 //! Further rules for every provider of this crate that calls an API. They are not part of
-//! [`super::check`], because they depend on code that other crates need not use.
+//! [`crate::conformance::check`], because they depend on code that other crates need not use.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 
-use super::server::{Behavior, FakeServer, HOST, LIMITS};
+use super::super::server::{Behavior, FakeServer, HOST, LIMITS, repeated};
 use super::{Sample, samples::samples};
 use crate::tests::mock::contact_list;
 use crate::{
@@ -20,7 +20,7 @@ struct Recorder(FakeServer, Arc<Mutex<String>>);
 impl Http for Recorder {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
         let mut text = self.1.lock().unwrap();
-        text.push_str(&super::server::repeated(&request));
+        text.push_str(&repeated(&request));
         self.0.send(request)
     }
 }

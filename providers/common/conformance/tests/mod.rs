@@ -1,10 +1,13 @@
 //! Every provider of this build passes the suite, and the suite detects each kind of mistake.
 
+pub(crate) mod builtin;
+mod samples;
+
 use std::path::Path;
 
 use serde::Deserialize;
 
-use super::{Fault, Sample, check, full_text, samples};
+use super::{Fault, Sample, check, full_text};
 use crate::tests::mock::{BadResponse, MockServer};
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,

@@ -3,7 +3,7 @@
 
 use proptest::prelude::*;
 
-use super::{Format, Tree};
+use crate::syntax::{Format, Tree};
 
 /// Generates almost valid documents from fragments of HCL, JSON and TOML.
 fn almost() -> impl Strategy<Value = String> {

@@ -1,5 +1,7 @@
 //! The three formats: valid texts, errors and their positions.
 
+mod properties;
+
 use super::{DEPTH_MAX, Entry, Format, Tree};
 
 /// A tree as text similar to JSON, without positions.

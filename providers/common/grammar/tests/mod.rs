@@ -1,8 +1,22 @@
 //! The writer, the bounds, and the properties behind the cases.
 
+mod cases;
+
 use proptest::prelude::*;
 
-use super::{KEYS_MAX, Mistake, TEXT_BYTES_MAX, parse, read, write};
+use super::{GrammarError, KEYS_MAX, Mistake, Pairs, Reading, TEXT_BYTES_MAX, read, write};
+
+/// The pairs of a string, or its first violation of the grammar.
+fn parse(text: &str) -> Result<Pairs, GrammarError> {
+    let Reading { pairs, error } = read(text);
+    match error {
+        Some(error) => Err(error),
+        None => Ok(pairs
+            .into_iter()
+            .map(|pair| (pair.key, pair.value))
+            .collect()),
+    }
+}
 
 fn written(pairs: &[(String, String)]) -> String {
     let mut text = String::new();

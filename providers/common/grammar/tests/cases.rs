@@ -2,8 +2,9 @@
 //!
 //! A case that expects an error also gives the column at which the error message must point.
 
-use super::Broken::{Syntax, Unbalanced, Unterminated};
-use super::{Broken, Mistake, Picture, parse};
+use super::parse;
+use crate::Broken::{Syntax, Unbalanced, Unterminated};
+use crate::{Broken, Mistake, Picture};
 
 /// The expected result.
 #[derive(Debug)]

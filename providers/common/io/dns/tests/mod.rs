@@ -1,12 +1,14 @@
 //! Answers of a real name server, and which of them are accepted.
 
+pub(crate) mod server;
+
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr as _;
 use std::time::Duration;
 
 use hickory_proto::rr::{Name, RecordType};
 
-use super::server::{DnsServer, Response, address, srv};
+use self::server::{DnsServer, Response, address, srv};
 use super::settings::Settings;
 use super::system::via_system;
 use super::{
