@@ -70,8 +70,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
                 .for_each(|linode| reply::add_vpc(query, linode, &addresses)),
             // The API reports a missing scope with status 401.
             Err(error) if matches!(error.kind(), Kind::Credentials | Kind::Denied) => {
-                let each = instances.into_iter().map(|linode| with_vpc(&rest, linode));
-                add_details(seen, "Linode", each.collect()).await;
+                add_details(seen, "Linode", instances, |linode| with_vpc(&rest, linode)).await;
                 return Ok(());
             }
             Err(error) => {
@@ -93,22 +92,14 @@ fn needs_vpc(query: &Query, linode: &Instance) -> bool {
 }
 
 /// Fetches one Linode's VPC addresses if they are needed. This needs only `linodes:read_only`.
-async fn with_vpc(
-    rest: &Rest<'_>,
-    mut linode: Instance,
-) -> (String, Result<Instance, ResolveError>) {
-    let (id, query) = (linode.label(), rest.lookup().query);
+async fn with_vpc(rest: &Rest<'_>, mut linode: Instance) -> Result<Instance, ResolveError> {
+    let query = rest.lookup().query;
     if needs_vpc(query, &linode) {
-        let call = rest.get(
-            "list addresses of a Linode",
-            &format!("v4/linode/instances/{id}/ips"),
-        );
-        match call.json::<reply::Addresses>().await {
-            Ok(all) => reply::add_vpc(query, &mut linode, &all.ipv4.vpc),
-            Err(error) => return (id, Err(error)),
-        }
+        let path = format!("v4/linode/instances/{}/ips", linode.label());
+        let all: reply::Addresses = rest.get("list addresses of a Linode", &path).json().await?;
+        reply::add_vpc(query, &mut linode, &all.ipv4.vpc);
     }
-    (id, Ok(linode))
+    Ok(linode)
 }
 
 /// All entries of a list.

@@ -84,10 +84,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
     let path = "vnicAttachments";
     let attachments = all::<reply::Attachment>(&rest, ATTACHMENTS, path, &compartment).await?;
-    let each = instances
-        .into_iter()
-        .map(|one| with_addresses(&rest, one, &attachments));
-    add_details(seen, "instance", each.collect()).await;
+    let complete = |instance| with_addresses(&rest, instance, &attachments);
+    add_details(seen, "instance", instances, complete).await;
     Ok(())
 }
 
@@ -116,23 +114,17 @@ async fn all<T: DeserializeOwned>(
     }
 }
 
-/// Fetches the addresses of an instance's network interfaces, unless the instance was filtered out.
-/// Also returns the instance's id, even on failure.
+/// Fetches the addresses of an instance's interfaces.
 async fn with_addresses(
     rest: &Rest<'_>,
     mut instance: Instance,
     attachments: &[reply::Attachment],
-) -> (String, Result<Instance, ResolveError>) {
+) -> Result<Instance, ResolveError> {
     let id = instance.id.clone().unwrap_or_default();
-    if instance.dropped.is_some() {
-        return (id, Ok(instance));
-    }
     for vnic in attachments.iter().filter_map(|vnic| vnic.of(&id)) {
         let path = format!("20160918/vnics/{}", escape(vnic));
-        match rest.get(VNIC, &path).json::<reply::Vnic>().await {
-            Ok(vnic) => instance.addresses.extend(vnic.addresses()),
-            Err(error) => return (id, Err(error)),
-        }
+        let vnic: reply::Vnic = rest.get(VNIC, &path).json().await?;
+        instance.addresses.extend(vnic.addresses());
     }
-    (id, Ok(instance))
+    Ok(instance)
 }

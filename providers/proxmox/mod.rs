@@ -11,13 +11,14 @@ mod tests;
 
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use crate::common::options::{check_host, host_url};
 use crate::common::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Instance, Key, Kind, Lookup, Notes,
-    ResolveError, Rest, Secret, Seen,
+    ADDRESS_KEYS, About, AddressKind, Call, Definition, HTTP_KEYS, Instance, Key, Kind, Lookup,
+    Notes, ResolveError, Rest, Secret, Seen, escape,
 };
 
 const NAME: &str = "proxmox";
@@ -88,68 +89,61 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
     let tag = lookup.query.value("tag_name").unwrap_or_default();
     let serials = lookup.io.notes.as_ref().filter(|_| lookup.io.reads_serials);
-    let each = list
-        .data
-        .into_iter()
-        .map(|guest| with_addresses(&rest, guest, tag, serials));
-    add_details(seen, "guest", each.collect()).await;
+    let instances = list.data.into_iter().map(|guest| guest.instance(tag));
+    let complete = |guest| with_addresses(&rest, guest, serials);
+    add_details(seen, "guest", instances.collect(), complete).await;
     Ok(())
 }
 
-/// Fetches the addresses of a virtual machine or container, unless it was filtered out. Also
-/// returns its id, even on failure. Adds its serial number to `serials`, if those are wanted.
+/// Fetches the addresses of a virtual machine or container. Adds its serial number to `serials`, if
+/// those are wanted.
 async fn with_addresses(
     rest: &Rest<'_>,
-    guest: reply::Guest,
-    tag: &str,
+    mut instance: Instance,
     serials: Option<&Notes>,
-) -> (String, Result<Instance, ResolveError>) {
-    let (id, path, is_container) = (guest.id.clone(), guest.path(), guest.is_container());
-    let config_path = guest.path_of("config");
-    let mut instance = guest.instance(tag);
-    if instance.dropped.is_some() {
-        return (id, Ok(instance));
-    }
+) -> Result<Instance, ResolveError> {
+    let id = instance.id.clone().unwrap_or_default();
+    let (kind, number) = id.split_once('/').unwrap_or_default();
+    let node = instance.zone.as_deref().unwrap_or_default();
+    let guest = format!(
+        "api2/json/nodes/{}",
+        [node, kind, number].map(escape).join("/")
+    );
     if let Some(notes) = serials {
-        let call = rest.get(CONFIG, &config_path);
-        match call.json::<reply::Data<reply::Config>>().await {
-            Ok(ref config) if let Some(serial) = config.data.serial() => {
-                notes.add_serial(&id, serial);
-            }
-            Ok(_) => {}
-            Err(error) => return (id, Err(error)),
+        let call = rest.get(CONFIG, &format!("{guest}/config"));
+        let config: reply::Data<reply::Config> = call.json().await?;
+        if let Some(serial) = config.data.serial() {
+            notes.add_serial(&id, serial);
         }
     }
-    let rest = if is_container {
-        rest.clone()
+    let interfaces = if kind == "lxc" {
+        let call = rest.get(ADDRESSES, &format!("{guest}/interfaces"));
+        data(&call).await?.unwrap_or_default()
+    } else if serials.is_some() {
+        // The list of a group is read often, and one guest that hangs must not hold up the others.
+        let answer = timeout(GUEST_AGENT_WAIT, ask_agent(rest, &guest)).await;
+        answer.ok().transpose()?.unwrap_or_default()
     } else {
-        rest.clone().with_judge(reply::classify_guest)
+        ask_agent(rest, &guest).await?
     };
-    let call = rest.get(ADDRESSES, &path);
-    let without_addresses = instance.clone();
-    let outcome = async {
-        let reply = call.send().await?;
-        if reply.status != 200 {
-            // The guest agent is not running, so return the instance without addresses.
-            return Ok(instance);
-        }
-        let interfaces = if is_container {
-            let found: reply::Data<Vec<reply::Interface>> = call.parse(&reply)?;
-            found.data
-        } else {
-            let found: reply::Data<reply::Agent> = call.parse(&reply)?;
-            found.data.result
-        };
-        let addresses = interfaces.into_iter().flat_map(reply::Interface::addresses);
-        instance.addresses.extend(addresses);
-        Ok(instance)
-    };
-    if serials.is_none() || is_container {
-        return (id, outcome.await);
-    }
-    // The list of a group is read often, and one guest that hangs must not hold up the others.
-    let outcome = timeout(GUEST_AGENT_WAIT, outcome).await;
-    (id, outcome.unwrap_or(Ok(without_addresses)))
+    let addresses = interfaces.into_iter().flat_map(reply::Interface::addresses);
+    instance.addresses.extend(addresses);
+    Ok(instance)
+}
+
+/// Asks the guest agent of a virtual machine for its interfaces. There are none if it is not running.
+async fn ask_agent(rest: &Rest<'_>, guest: &str) -> Result<Vec<reply::Interface>, ResolveError> {
+    let rest = rest.clone().with_judge(reply::classify_guest);
+    let call = rest.get(ADDRESSES, &format!("{guest}/agent/network-get-interfaces"));
+    let agent: Option<reply::Agent> = data(&call).await?;
+    Ok(agent.map_or_default(|agent| agent.result))
+}
+
+/// The data of a response, unless its status is not 200.
+async fn data<T: DeserializeOwned>(call: &Call<'_>) -> Result<Option<T>, ResolveError> {
+    let reply = call.send().await?;
+    let found = (reply.status == 200).then(|| call.parse::<reply::Data<T>>(&reply));
+    Ok(found.transpose()?.map(|found| found.data))
 }
 
 fn check_token(text: &str) -> Result<(), String> {

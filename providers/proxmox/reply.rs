@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::GUESTS;
 use crate::common::answer::{States, is_reachable};
-use crate::{Address, Instance, Kind, Reply, escape, judge_status};
+use crate::{Address, Instance, Kind, Reply, judge_status};
 
 pub(super) const STATES: States = States {
     running: &["running", "unknown"],
@@ -25,7 +25,7 @@ pub(super) struct Data<T> {
 #[derive(Debug, Deserialize)]
 pub(super) struct Guest {
     /// The guest's id, such as `qemu/100` or `lxc/101`.
-    pub(super) id: String,
+    id: String,
     name: Option<String>,
     node: String,
     status: String,
@@ -102,24 +102,6 @@ pub(super) fn classify_guest(reply: &Reply) -> Option<Kind> {
 }
 
 impl Guest {
-    pub(super) fn is_container(&self) -> bool {
-        self.id.starts_with("lxc/")
-    }
-
-    /// The API path that returns the guest's addresses.
-    pub(super) fn path(&self) -> String {
-        if self.is_container() {
-            return self.path_of("interfaces");
-        }
-        self.path_of("agent/network-get-interfaces")
-    }
-
-    pub(super) fn path_of(&self, below: &str) -> String {
-        let (kind, number) = self.id.split_once('/').unwrap_or_default();
-        let [node, kind, number] = [&self.node, kind, number].map(escape);
-        format!("api2/json/nodes/{node}/{kind}/{number}/{below}")
-    }
-
     /// Converts to an [`Instance`] without addresses, marked as excluded if it is not running or
     /// lacks the tag.
     pub(super) fn instance(self, tag: &str) -> Instance {

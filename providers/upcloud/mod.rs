@@ -61,28 +61,19 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         "server group",
         servers.iter().map(reply::Server::group),
     )?;
-    let each = servers.into_iter().map(|server| {
+    let instances = servers.into_iter().map(|server| {
         let instance = group::tagged(lookup.query, server.instance(lookup.query.value("zone")));
-        with_addresses(&rest, group::restrict(members.as_deref(), instance))
+        group::restrict(members.as_deref(), instance)
     });
-    add_details(seen, "server", each.collect()).await;
+    let complete = |server| with_addresses(&rest, server);
+    add_details(seen, "server", instances.collect(), complete).await;
     Ok(())
 }
 
-/// Fetches a server's addresses, unless the server was filtered out. Also returns the server's id,
-/// even on failure.
-async fn with_addresses(
-    rest: &Rest<'_>,
-    mut instance: Instance,
-) -> (String, Result<Instance, ResolveError>) {
-    let id = instance.label();
-    if instance.dropped.is_some() {
-        return (id, Ok(instance));
-    }
-    let call = rest.get("get server details", &format!("1.3/server/{}", escape(&id)));
-    match call.json::<reply::Details>().await {
-        Ok(details) => instance.addresses = details.addresses(),
-        Err(error) => return (id, Err(error)),
-    }
-    (id, Ok(instance))
+/// Fetches the addresses of a server.
+async fn with_addresses(rest: &Rest<'_>, mut instance: Instance) -> Result<Instance, ResolveError> {
+    let path = format!("1.3/server/{}", escape(&instance.label()));
+    let details: reply::Details = rest.get("get server details", &path).json().await?;
+    instance.addresses = details.addresses();
+    Ok(instance)
 }

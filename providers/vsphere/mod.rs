@@ -81,37 +81,28 @@ async fn read_tagged(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveErro
             seen.gap(format!("machine {id}"), error.with("cause", reason));
         }
     }
-    let each = instances
+    let instances = instances
         .into_iter()
-        .map(|machine| with_addresses(rest, machine));
-    add_details(seen, "machine", each.collect()).await;
+        .map(reply::Machine::instance)
+        .collect();
+    let complete = |machine| with_addresses(rest, machine);
+    add_details(seen, "machine", instances, complete).await;
     Ok(())
 }
 
-/// Fetches the addresses of a virtual machine that is running. Also returns the machine's id, even
-/// on failure.
-async fn with_addresses(
-    rest: &Rest<'_>,
-    machine: reply::Machine,
-) -> (String, Result<Instance, ResolveError>) {
-    let id = machine.vm.clone();
-    let mut instance = machine.instance();
-    if instance.dropped.is_some() {
-        return (id, Ok(instance));
-    }
-    let path = format!("api/vcenter/vm/{}/guest/networking/interfaces", escape(&id));
+/// Fetches the addresses that the guest reports for a machine.
+async fn with_addresses(rest: &Rest<'_>, mut instance: Instance) -> Result<Instance, ResolveError> {
+    let id = escape(instance.id.as_deref().unwrap_or_default());
     let rest = rest.clone().with_judge(reply::classify_guest);
+    let path = format!("api/vcenter/vm/{id}/guest/networking/interfaces");
     let call = rest.get(GUEST, &path);
-    let outcome = async {
-        let reply = call.send().await?;
-        if reply.status != 200 {
-            // VMware Tools is not running, so return the instance without addresses.
-            return Ok(instance);
-        }
-        let interfaces: Vec<reply::Interface> = call.parse(&reply)?;
-        let addresses = interfaces.into_iter().flat_map(reply::Interface::addresses);
-        instance.addresses.extend(addresses);
-        Ok(instance)
-    };
-    (id, outcome.await)
+    let reply = call.send().await?;
+    if reply.status != 200 {
+        // VMware Tools is not running, so return the instance without addresses.
+        return Ok(instance);
+    }
+    let interfaces: Vec<reply::Interface> = call.parse(&reply)?;
+    let addresses = interfaces.into_iter().flat_map(reply::Interface::addresses);
+    instance.addresses.extend(addresses);
+    Ok(instance)
 }

@@ -64,8 +64,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         }
         Err(error) => seen.gap("bare metal servers", error),
     }
-    let each = metal.into_iter().map(|server| with_vpcs(&rest, server));
-    add_details(seen, "bare metal server", each.collect()).await;
+    let complete = |server| with_vpcs(&rest, server);
+    add_details(seen, "bare metal server", metal, complete).await;
     Ok(())
 }
 
@@ -98,25 +98,19 @@ async fn list(
 }
 
 /// Fetches the private addresses of a bare metal server, which its list omits.
-async fn with_vpcs(
-    rest: &Rest<'_>,
-    mut server: Instance,
-) -> (String, Result<Instance, ResolveError>) {
-    let id = server.label();
+async fn with_vpcs(rest: &Rest<'_>, mut server: Instance) -> Result<Instance, ResolveError> {
     let has_private = server
         .addresses
         .iter()
         .any(|one| one.kind == Some(AddressKind::PrivateV4));
-    if server.dropped.is_none() && !has_private {
-        let call = rest.get(
-            "list VPCs of a server",
-            &format!("v2/bare-metals/{}/vpcs", escape(&id)),
-        );
+    if !has_private {
+        let path = format!("v2/bare-metals/{}/vpcs", escape(&server.label()));
+        let call = rest.get("list VPCs of a server", &path);
         match call.json::<reply::Vpcs>().await {
             Ok(vpcs) => server.addresses.extend(vpcs.addresses()),
             Err(error) if error.is_not_found() => {}
-            Err(error) => return (id, Err(error)),
+            Err(error) => return Err(error),
         }
     }
-    (id, Ok(server))
+    Ok(server)
 }

@@ -8,13 +8,26 @@ use crate::{Instance, ResolveError, Seen};
 /// lowest rate limit among these APIs is 20 requests a second.
 const CONCURRENCY: usize = 8;
 
-/// Awaits each machine's details, and adds the machines to `seen`. Each request returns the
-/// machine's id and the outcome. Any failure is a gap named `<noun> <id>`: a machine can be deleted
-/// after it was listed, and that says nothing about the others.
-pub(crate) async fn add_details<F>(seen: &mut Seen, noun: &str, requests: Vec<F>)
-where
-    F: Future<Output = (String, Result<Instance, ResolveError>)>,
+/// Adds the machines to `seen`, after `complete` has fetched the details of those that are not
+/// filtered out. Any failure is a gap named `<noun> <id>`: a machine can be deleted after it was
+/// listed, and that says nothing about the others.
+pub(crate) async fn add_details<F>(
+    seen: &mut Seen,
+    noun: &str,
+    instances: Vec<Instance>,
+    complete: impl Fn(Instance) -> F,
+) where
+    F: Future<Output = Result<Instance, ResolveError>>,
 {
+    let complete = &complete;
+    let request = |instance: Instance| async move {
+        let id = instance.label();
+        if instance.dropped.is_some() {
+            return (id, Ok(instance));
+        }
+        (id, complete(instance).await)
+    };
+    let requests: Vec<_> = instances.into_iter().map(request).collect();
     let mut requests = stream::iter(requests).buffer_unordered(CONCURRENCY);
     while let Some((id, instance)) = requests.next().await {
         match instance {
