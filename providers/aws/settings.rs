@@ -156,10 +156,7 @@ fn tags(query: &Query) -> Result<BTreeMap<String, String>, QueryError> {
         return Ok(tags);
     }
     if let Some(key) = keys.into_iter().find(|key| !query.has(key)) {
-        return Err(QueryError::MissingKey {
-            provider: NAME,
-            key,
-        });
+        return Err(query.missing(key));
     }
     let key = query
         .value("tag_key")

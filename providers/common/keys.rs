@@ -92,6 +92,11 @@ impl Key {
         }
     }
 
+    /// The key that names a file with the token.
+    pub(crate) const fn token_file(name: &'static str) -> Self {
+        Self::optional(name, "file with the token; read again for each lookup")
+    }
+
     /// Sets the environment variable to read if the `provider=...` string omits this key.
     #[must_use]
     pub const fn variable(mut self, name: &'static str) -> Self {

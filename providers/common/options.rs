@@ -80,10 +80,7 @@ pub const LOGIN_KEYS: &[Key] = &[
     Key::optional("basic_password_file", "file with the password"),
     Key::optional("basic_user", "user; with `basic_password`"),
     Key::secret("bearer_token", "token"),
-    Key::optional(
-        "bearer_token_file",
-        "file with the token; read again for each lookup",
-    ),
+    Key::token_file("bearer_token_file"),
 ];
 
 /// Maximum size of a PEM file. For comparison, a system's root certificates total 220 KiB.

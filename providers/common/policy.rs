@@ -7,6 +7,8 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use ipnet::IpNet;
+
 use crate::common::keys::Key;
 use crate::{Address, AddressKind, Contact, Fate, Host, Instance, Query, QueryError};
 
@@ -43,7 +45,7 @@ pub struct AddressPolicy {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Network {
     Named(String),
-    Range(IpAddr, u8),
+    Range(IpNet),
 }
 
 impl AddressPolicy {
@@ -128,8 +130,8 @@ impl AddressPolicy {
         match (&self.network, &address.host) {
             (None, _) => !address.is_spare,
             (Some(Network::Named(name)), _) => address.networks.contains(name),
-            (Some(Network::Range(base, bits)), Host::Ip(ip)) => is_within(*ip, *base, *bits),
-            (Some(Network::Range(..)), Host::Name(_)) => false,
+            (Some(Network::Range(range)), Host::Ip(ip)) => range.contains(ip),
+            (Some(Network::Range(_)), Host::Name(_)) => false,
         }
     }
 
@@ -207,25 +209,11 @@ fn network(text: &str) -> Result<Option<Network>, String> {
         return Ok(Some(Network::Named(text.to_owned())));
     };
     let most = if ip.is_ipv4() { 32 } else { 128 };
-    match bits.parse::<u8>() {
-        Ok(bits) if bits <= most => Ok(Some(Network::Range(ip, bits))),
+    match bits.parse().map(|bits| IpNet::new(ip, bits)) {
+        Ok(Ok(range)) => Ok(Some(Network::Range(range))),
         _ => Err(format!(
             "must have a prefix of 0 to {most} bits, not `{bits}`"
         )),
-    }
-}
-
-fn is_within(ip: IpAddr, base: IpAddr, bits: u8) -> bool {
-    match (ip, base) {
-        (IpAddr::V4(ip), IpAddr::V4(base)) => {
-            let mask = u32::MAX.checked_shl(32 - u32::from(bits)).unwrap_or(0);
-            (ip.to_bits() ^ base.to_bits()) & mask == 0
-        }
-        (IpAddr::V6(ip), IpAddr::V6(base)) => {
-            let mask = u128::MAX.checked_shl(128 - u32::from(bits)).unwrap_or(0);
-            (ip.to_bits() ^ base.to_bits()) & mask == 0
-        }
-        _ => false,
     }
 }
 

@@ -162,6 +162,12 @@ impl Query {
         }
     }
 
+    /// The error for a key that this query needs.
+    pub(crate) const fn missing(&self, key: &'static str) -> QueryError {
+        let provider = self.provider;
+        QueryError::MissingKey { provider, key }
+    }
+
     /// A query without any key, not even the required ones.
     pub(crate) fn bare(provider: &dyn crate::Provider) -> Self {
         Self {

@@ -104,10 +104,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let source = source(query);
     let is_service = matches!(source, "health" | "catalog");
     if is_service && query.items("service").next().is_none() {
-        return Err(QueryError::MissingKey {
-            provider: NAME,
-            key: "service",
-        });
+        return Err(query.missing("service"));
     }
     for key in ["service", "tags"] {
         if has(key) && !is_service {

@@ -13,10 +13,7 @@ pub(super) const KEYS: &[Key] = &[
         "token; default: `DIGITALOCEAN_TOKEN`, `DIGITALOCEAN_ACCESS_TOKEN`",
     )
     .variable("DIGITALOCEAN_TOKEN"),
-    Key::optional(
-        "api_token_file",
-        "file with the token; read again for each lookup",
-    ),
+    Key::token_file("api_token_file"),
     Key::optional(
         "group_of",
         "droplet id: selects that droplet's autoscale pool, so no tag is needed",

@@ -5,16 +5,11 @@
 use crate::common::answer::States;
 use crate::{Key, Query, QueryError};
 
-use super::NAME;
-
 /// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
     Key::secret("api_token", "token of the project; default: `HCLOUD_TOKEN`")
         .variable("HCLOUD_TOKEN"),
-    Key::optional(
-        "api_token_file",
-        "file with the token; read again for each lookup",
-    ),
+    Key::token_file("api_token_file"),
     Key::optional(
         "label_selector",
         "labels of the servers, such as `role=prod-server,env!=test`; default: every server of the project",
@@ -74,10 +69,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     // Require `name`: dedicated servers have no labels, so the query would otherwise match every
     // server of the account.
     if is_robot(query) && query.value("name").is_none() {
-        return Err(QueryError::MissingKey {
-            provider: NAME,
-            key: "name",
-        });
+        return Err(query.missing("name"));
     }
     Ok(())
 }

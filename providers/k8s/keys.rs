@@ -2,7 +2,6 @@
 //!
 //! This module does no I/O. go-discover's keys have the same names and meaning here.
 
-use super::NAME;
 use crate::common::host_port;
 use crate::common::keys::go_bool;
 use crate::{Key, Query, QueryError};
@@ -63,7 +62,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("stateful_set", "name of the StatefulSet; for `source=ordinal`")
         .checked(check_label),
     Key::secret("token", "bearer token; default: the kubeconfig's or the service account's"),
-    Key::optional("token_file", "file with the token; read again for each lookup"),
+    Key::token_file("token_file"),
 ];
 
 /// Maximum number of replicas of a `StatefulSet`. No cluster of agents is larger.
@@ -127,10 +126,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let source = query.value("source").unwrap_or("pods");
     let (needed, useless) = rules(source);
     if let Some(key) = needed.iter().find(|key| query.value(key).is_none()) {
-        return Err(QueryError::MissingKey {
-            provider: NAME,
-            key,
-        });
+        return Err(query.missing(key));
     }
     let invalid = |key, why: String| Err(query.refusal(key, why));
     let mut useless = useless.iter().copied().flatten();

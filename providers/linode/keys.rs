@@ -13,10 +13,7 @@ pub(super) const KEYS: &[Key] = &[
     )
     .checked(check_kind),
     Key::secret("api_token", "token").variable("LINODE_TOKEN"),
-    Key::optional(
-        "api_token_file",
-        "file with the token; read again for each lookup",
-    ),
+    Key::token_file("api_token_file"),
     Key::optional("region", "region, such as `eu-central`; default: any"),
     Key::optional(
         "status",

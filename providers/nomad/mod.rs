@@ -45,10 +45,7 @@ const KEYS: &[Key] = &[
         "tag that the instances must have; default: every instance",
     ),
     Key::secret("token", "token").variable("NOMAD_TOKEN"),
-    Key::optional(
-        "token_file",
-        "file with the token; read again for each lookup",
-    ),
+    Key::token_file("token_file"),
 ];
 
 /// The local Nomad agent, used if neither `endpoint` nor `NOMAD_ADDR` is set.

@@ -64,10 +64,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("tag_key", "key of the metadata pair to match"),
     Key::optional("tag_value", "value of the metadata pair to match"),
     Key::secret("token", "token in place of user and password").variable("OS_AUTH_TOKEN"),
-    Key::optional(
-        "token_file",
-        "file with the token; read again for each lookup",
-    ),
+    Key::token_file("token_file"),
     Key::optional("user_name", "user").variable("OS_USERNAME"),
     Key::optional("username", "alias of `user_name`").variable("OS_USERNAME"),
 ];

@@ -34,10 +34,7 @@ const KEYS: &[Key] = &[
     Key::secret("api_token", "API token, `USER@REALM!ID=SECRET`")
         .variable("PROXMOX_VE_API_TOKEN")
         .checked(check_token),
-    Key::optional(
-        "api_token_file",
-        "file with the token; read again for each lookup",
-    ),
+    Key::token_file("api_token_file"),
     Key::optional(
         "host",
         "any node of the cluster, with port 8006 if none is given, or its URL",

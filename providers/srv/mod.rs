@@ -63,12 +63,6 @@ pub(crate) const PROVIDER: Definition = Definition {
 fn check(query: &Query) -> Result<(), QueryError> {
     let has = |key: &str| query.value(key).is_some();
     let invalid = |key, why: &str| Err(query.refusal(key, why));
-    let missing = |key| {
-        Err(QueryError::MissingKey {
-            provider: NAME,
-            key,
-        })
-    };
     if has("name") && (has("service") || has("domain") || has("proto")) {
         return invalid(
             "name",
@@ -76,10 +70,10 @@ fn check(query: &Query) -> Result<(), QueryError> {
         );
     }
     if !has("name") && !has("service") {
-        return missing("service");
+        return Err(query.missing("service"));
     }
     if !has("name") && !has("domain") {
-        return missing("domain");
+        return Err(query.missing("domain"));
     }
     if is_names(query) && (has("addr") || has("network") || has("type")) {
         return invalid(

@@ -26,10 +26,7 @@ pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryErro
     }
     let empty = tag.first().filter(|key| query.value(key).is_none());
     match empty.or_else(|| tag.iter().find(|key| !query.has(key))) {
-        Some(key) => Err(QueryError::MissingKey {
-            provider: query.provider(),
-            key,
-        }),
+        Some(key) => Err(query.missing(key)),
         None => Ok(()),
     }
 }
