@@ -37,6 +37,9 @@ const WAIT: Duration = Duration::from_mins(1);
 /// Delay before retrying a failed refresh.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// How long a refresh must fail for a warning: longer than an election with its retries.
+const WARN_AFTER: Duration = Duration::from_secs(20);
+
 /// After about this long, an unwatched entry asks for room again. Two million of them then send
 /// 7,000 requests a second.
 const UNWATCHED_DELAY: Duration = Duration::from_mins(10);
@@ -211,7 +214,8 @@ impl Cache {
             .values()
             .filter(|entry| !entry.latest.borrow().is_unwatched())
             .filter_map(|entry| entry.latest.borrow().failure.clone())
-            .min_by_key(|failure| failure.since)?;
+            .min_by_key(|failure| failure.since)
+            .filter(|failure| failure.since.elapsed() >= WARN_AFTER)?;
         Some(Warning::new(
             format!(
                 "cached results may be out of date, because their refresh fails: {}",

@@ -49,13 +49,13 @@ async fn reports_are_quoted_and_unknown_agents_are_not_fine() {
     tab.make_up(|asked| match asked.path.as_str() {
         "agent/why" => Some(why(asked, &ready(), HOLD)),
         "operator/fleet" => Some(Made::refusal(500, "the leader is too old")),
-        "operator/warnings" => Some(Made::new(&json!([{"Code": "dead-voters"}]))),
+        "operator/warnings" => Some(Made::new(&json!([{"Code": "few-voters"}]))),
         _ => cluster(asked, "web"),
     })
     .await;
     tab.open(&agent.page("")).await;
     tab.shows("Unavailable: the leader is too old").await;
-    tab.shows("dead-voters (on the leader)").await;
+    tab.shows("few-voters (on the leader)").await;
 }
 
 #[tokio::test]

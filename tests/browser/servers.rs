@@ -165,7 +165,7 @@ async fn new_warning_renews_the_panels_at_once() {
         move |asked: &crate::made_up::Asked| {
             let mut told = ready();
             if status != 1 {
-                told["Warnings"] = json!([{"Code": "dead-voters", "Line": "c", "Advice": ""}]);
+                told["Warnings"] = json!([{"Code": "few-voters", "Line": "c", "Advice": ""}]);
             }
             let members = [(1, "a", 1), (2, "b", 1), (3, "c", status)];
             Some(Made::new(&match asked.path.as_str() {

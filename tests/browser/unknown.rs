@@ -57,7 +57,7 @@ async fn reports_are_not_green_while_this_agent_has_a_warning() {
     let agent = world.alone().await;
     let tab = browser.tab().await;
     let mut warned = ready();
-    warned["Warnings"] = json!([{"Code": "dead-voters"}]);
+    warned["Warnings"] = json!([{"Code": "few-voters"}]);
     warned["Findings"] = warned["Warnings"].clone();
     tab.make_up(move |asked| match asked.path.as_str() {
         "agent/why" => Some(why(asked, &warned, HOLD)),

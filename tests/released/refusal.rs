@@ -51,7 +51,7 @@ async fn old_server_and_client_are_refused_by_name_until_they_are_upgraded() {
     let join = &world.list([1])[0];
     let mut old_server = older.agent(2, &["-server", SOON, join]);
     let mut old_client = older.agent(3, &[join]);
-    warns(&leader, "server-too-old", "n2").await;
+    warns(&leader, "agent-too-old", "n2").await;
     warns(&leader, "agent-too-old", "n3").await;
     let refusal = "but this server works only with 0.8 or later; upgrade n3";
     old_client.logged(refusal).await;
@@ -77,12 +77,11 @@ async fn old_server_and_client_are_refused_by_name_until_they_are_upgraded() {
         old.write("k", "4").await;
     }
     vote(&[&leader, &old_server, &server]).await;
-    for code in ["server-too-old", "agent-too-old"] {
-        eventually(&format!("{code} ends"), || async {
-            warning(&leader, code).await.is_none().then_some(())
-        })
-        .await;
-    }
+    eventually("the warning ends", || async {
+        let warning = warning(&leader, "agent-too-old").await;
+        warning.is_none().then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -94,12 +93,12 @@ async fn lone_new_server_takes_no_part_in_an_old_cluster_and_can_go_back() {
     servers[0].write("k", "1").await;
 
     restart_as(&mut servers[2], our_program()).await;
-    warns(&servers[2], "server-too-old", "n1").await;
+    warns(&servers[2], "agent-too-old", "n1").await;
     servers[0].write("k", "2").await;
     let term = servers[0].stat("raft", "term").await;
     let flags = [world.flags(4), world.list([1])].concat();
     let client = Agent::start(world.addr(4), flags);
-    warns(&client, "server-too-old", "n1").await;
+    warns(&client, "agent-too-old", "n1").await;
     // It waits for a leader longer than an election takes.
     read_fails(&servers[2], "").await;
     assert_ne!(servers[2].get("/v1/kv/k?stale&raw").await.1, "2");

@@ -111,5 +111,5 @@ fn report(components: &Components, found: Result<ListedMachine, Warning>) {
         .err()
         .filter(|_| components.config.cloud.zone.is_none());
     let warnings = &components.why.warnings;
-    warnings.set(WarningCode::CloudPlaceUnknown, warning);
+    warnings.set(WarningCode::CloudMetadataUnread, warning);
 }

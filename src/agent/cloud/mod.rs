@@ -47,7 +47,7 @@ pub(crate) async fn run(components: Arc<Components>, queries: Vec<Query>) {
             Err(error) => {
                 let advice = "Correct or remove `cloud.provider`.";
                 let warning = Warning::new(chain(&error), advice);
-                components.warn(WarningCode::CloudPlaceUnknown, Some(warning));
+                components.warn(WarningCode::CloudMetadataUnread, Some(warning));
             }
         }
     }
@@ -81,7 +81,7 @@ async fn learn_place(components: &Components, cloud: &OwnCloud) {
             let effect = "The agent keeps trying. Until then its zone or its instance is unknown.";
             trouble("the place of this machine cannot be read", error, effect)
         });
-        components.warn(WarningCode::CloudPlaceUnknown, warning);
+        components.warn(WarningCode::CloudMetadataUnread, warning);
         let Err(error) = read else { return };
         let pause = PLACE_RETRY.backoff(components.peers.fleet(), failures);
         sleep(

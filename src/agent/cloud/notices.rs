@@ -92,8 +92,8 @@ impl Notices<'_> {
                           that it knows stays in force.";
             trouble("the notices for this machine cannot be read", &error, effect)
         });
-        self.components
-            .warn(WarningCode::CloudNoticesUnread, warning);
+        let warnings = &self.components.why.warnings;
+        warnings.set_from("notices", WarningCode::CloudMetadataUnread, warning);
     }
 
     async fn act(&self) {

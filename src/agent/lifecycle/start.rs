@@ -316,7 +316,7 @@ async fn warn_of_settings(config: &Config, base: &Base, enrols: bool, warnings: 
     let advice = "Correct or remove that block, and restart this server.";
     let ignored = config.backup.ignored.first();
     let warning = ignored.map(|why| Warning::new(why, advice));
-    warnings.set(WarningCode::BackupSettingIgnored, warning);
+    warnings.set_from("backup", WarningCode::SettingWithoutEffect, warning);
 }
 
 /// Loads what the data directory says about restores and replacements of this cluster.

@@ -228,7 +228,7 @@ pub(crate) fn serve(
         });
     }
     for (code, events) in [
-        (WarningCode::ConnectionLimit, api.refusals()),
+        (WarningCode::RequestsRefused, api.refusals()),
         (WarningCode::RequestsFailing, api.failures()),
     ] {
         let warnings = components.why.warnings.clone();

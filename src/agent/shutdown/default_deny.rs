@@ -59,7 +59,7 @@ async fn compare_policies(components: &Components) -> Option<()> {
         )
     });
     let warnings = &components.why.warnings;
-    warnings.set(WarningCode::AclPoliciesDiffer, warning);
+    warnings.set_from("default policy", WarningCode::ServersDiffer, warning);
     Some(())
 }
 

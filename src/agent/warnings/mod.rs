@@ -39,18 +39,15 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::SameAddress,         mistakes::same_address),
     (Code::OtherCluster,        mistakes::other_cluster),
     (Code::SeveralBootstrap,    mistakes::several_bootstrap),
-    (Code::ServerTooOld,        versions::old_servers),
-    (Code::AgentTooOld,         versions::old_agents),
+    (Code::AgentTooOld,         versions::too_old),
     (Code::ClientsHeld,         mistakes::held_clients),
-    (Code::Unencrypted,         mistakes::unencrypted),
+    (Code::SettingWithoutEffect, |agent| Warning::joined([mistakes::unencrypted(agent), acl::not_enforced(agent)])),
     (Code::CertificateExpiring, mistakes::expiring),
-    (Code::CaExpiring,          mistakes::ca_expiring),
     (Code::OtherSecretFile,     mistakes::other_secret_file),
     (Code::NodesLackCa,         mistakes::lacking_ca),
     (Code::ServerTlsMismatch,   mistakes::server_tls_mismatch),
     (Code::RaftIdConflict,      voters::conflict),
-    (Code::DeadVoters,          voters::dead),
-    (Code::FewVoters,           voters::few),
+    (Code::FewVoters,           |agent| Warning::joined([voters::dead(agent), voters::few(agent)])),
     (Code::VotersInOneZone,     voters::in_one_zone),
     (Code::ServerWithoutZone,   voters::without_zone),
     (Code::MachinesCannotJoin,  |agent| Warning::joined([joining::strangers(agent), joining::duplicates(agent)])),
@@ -58,12 +55,10 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::SyncRefused,         acl::sync_refused),
     (Code::CatalogNotWritable,  acl::not_writable),
     (Code::ServerNotAdmitted,   |agent| agent.server.as_ref()?.admission.warning()),
-    (Code::AclNotEnforced,      acl::not_enforced),
-    (Code::NodesWithoutRule,    |agent| issuer(agent)?.missing_rule_warning()),
-    (Code::NodesOutsideRule,    |agent| issuer(agent)?.review_warning()),
+    (Code::NodesOutsideRule,    outside_rules),
     (Code::MachineListFailed,   |agent| issuer(agent)?.list_warning()),
-    (Code::ManyEnrolled,        |agent| issuer(agent)?.crowding()),
-    (Code::SecureJoinDiffers,   |agent| issuer(agent)?.difference_warning()),
+    (Code::StateNearlyFull,     |agent| issuer(agent)?.crowding()),
+    (Code::ServersDiffer,       |agent| issuer(agent)?.difference_warning()),
     (Code::EnrolmentRefused,    |agent| issuer(agent)?.refusal_warning()),
     (Code::RequestsRefused,     refused_requests),
 ];
@@ -102,13 +97,13 @@ async fn evaluate(components: &Components, reader: &Reader) {
             Ok(()) = lookups.changed() => {}
         }
         for (code, check) in CHECKS {
-            warnings.set(*code, check(components));
+            warnings.set_from("check", *code, check(components));
         }
         if !joining::is_busy(components) {
             warnings.set(Code::ServerNotListed, joining::not_listed(components));
         }
         warnings.set(Code::RiskySetup, risks::note(components, volatile.as_ref()));
-        warnings.set(Code::CacheStale, reader.cache_warning());
+        warnings.set(Code::RequestsFailing, reader.cache_warning());
         if let Some(local) = components.router.local() {
             for (code, warning) in local.replica().warnings() {
                 warnings.set(code, warning);
@@ -121,6 +116,11 @@ async fn evaluate(components: &Components, reader: &Reader) {
 fn refused_requests(components: &Components) -> Option<Warning> {
     let of_api = components.router.workers().refusals().warning();
     Warning::joined([of_api, components.denied_lookup.rate_warning()])
+}
+
+fn outside_rules(components: &Components) -> Option<Warning> {
+    let issuer = issuer(components)?;
+    Warning::joined([issuer.missing_rule_warning(), issuer.review_warning()])
 }
 
 /// `None` on a client.

@@ -74,11 +74,8 @@ codes! {
         ReplicationStalled, "replication-stalled", While, "Heartbeats arrive, but log entries do not. Check the MTU.";
         DiskWriteFailed, "disk-write-failed", While, "A server cannot write its bootstrap state. Free or repair its disk.";
         ServerPortClosed, "server-port-closed", While, "Gossip reaches a server, but port 8300 does not answer. Open it.";
-        GossipPortClosed, "gossip-port-closed", While, "A join address does not answer. Start its agent and open the ports 8301 and 8300, or remove it.";
         AddressGone, "address-gone", While, "The machine has lost the agent's address. See [troubleshooting](troubleshooting.md#a-machines-address-has-changed).";
-        SourceAwaited, "source-awaited", While, "The bootstrap waits for a failing `retry_join` entry. Repair the entry.";
         NotQuorate, "not-a-quorate-agent", While, "Another program answers at a join address. Correct `retry_join`.";
-        ListedClient, "listed-agent-is-client", While, "A join address belongs to a client. Set `server = true` there, if intended.";
         ServerLeft, "server-left", While, "This server has left its cluster. Stop it, or run `quorate join`.";
         ClusterGone, "cluster-gone", While, "Clients belong to a cluster without live servers. See [recovery](recovery.md).";
     }
@@ -88,7 +85,7 @@ codes! {
         AddressUnreachable, "address-unreachable", While, "No server has reached this agent. Correct `advertise_addr`, or open the firewall.";
         MemberUnreachable, "member-unreachable", For(15), "This server cannot reach a member. Correct its `advertise_addr`, or open the firewall.";
         UdpBlocked, "udp-blocked", After(6), "No UDP packets arrive. Open port 8301 for UDP.";
-        JoinLookupFailed, "join-lookup-failed", While, "The last lookup of a `retry_join` entry failed. Repair it, and reload.";
+        JoinLookupFailed, "join-lookup-failed", While, "The last lookup of an entry in `retry_join` or `retry_join_wan` failed. Try it with `quorate discover`, repair it, and reload.";
         ServerNotListed, "server-not-listed", After(15), "The provider in `retry_join` does not list this server, so new machines cannot find it. A server looks about once a minute. Tag its machine again.";
         RestartLoop, "restart-loop", While, "The named agents have restarted five times in two minutes. Read their logs.";
         WrongClock, "wrong-clock", While, "A clock is off by more than a minute. Run NTP.";
@@ -99,33 +96,28 @@ codes! {
         OtherCluster, "other-cluster", While, "This agent has met another cluster or datacenter. Give each its own tag in `retry_join`, or [replace](recovery.md) one with the other.";
         SeveralBootstrap, "several-bootstrap", While, "Several servers may each create a cluster. Set `bootstrap_expect` to the number of servers.";
         RaftIdConflict, "raft-id-conflict", While, "A server's data directory is a copy. Stop that server, run `quorate reset` there, and start it.";
-        DeadVoters, "dead-voters", After(10), "A voter has failed. Start or replace it.";
-        FewVoters, "few-voters", After(10), "Fewer than `bootstrap_expect` servers vote. Start the missing ones, and stop no other.";
+        FewVoters, "few-voters", After(10), "A voter has failed, or fewer than `bootstrap_expect` servers vote. Start or replace the missing ones, and stop no other.";
         VotersInOneZone, "voters-in-one-zone", While, "One zone holds most voters. Move a server to another zone.";
         ServerWithoutZone, "server-without-zone", After(10), "A server has no zone. Set `cloud.enabled` there, or the `node_meta` entry that `autopilot.redundancy_zone_tag` names.";
         ServerNotAdmitted, "server-not-admitted", After(10), "A new server is [not named](acl.md#new-servers) by any server of the cluster. Run `quorate join` with its address on one, if it is yours.";
-        ServerTooOld, "server-too-old", While, "A server is [too old](upgrades.md) for this agent or its cluster. Upgrade it and its machine image.";
-        AgentTooOld, "agent-too-old", While, "A client, or a server of another datacenter, is [too old](upgrades.md), so its requests are refused. Upgrade it and its machine image.";
+        AgentTooOld, "agent-too-old", While, "The named servers or clients are [too old](upgrades.md), so they are refused. Upgrade them and their machine image.";
+        ServersDiffer, "servers-differ", While, "Servers differ in `secure_join.rules`, the secret file, or a setting for ACLs such as `acl.default_policy` or `primary_datacenter`. If all belong to one cluster, give them the same. If not, correct `retry_join`, or the clusters may merge.";
     }
     "Cloud" {
         CloudNotice, "cloud-notice", While, "This machine has a [termination notice](cloud.md). For a server, see that a replacement starts.";
-        CloudPlaceUnknown, "cloud-place-unknown", While, "The zone or instance cannot be read. Set `cloud.provider`, or [let a provider list the machine](cloud.md#other-providers), or set `locality.zone`.";
-        CloudNoticesUnread, "cloud-notices-unread", While, "Termination notices cannot be read. Let the agent reach the metadata service.";
+        CloudMetadataUnread, "cloud-metadata-unread", While, "This machine's zone, instance or termination notices cannot be read. Let the agent reach the metadata service. Without one, [let a provider list the machine](cloud.md#other-providers), or set `locality.zone`.";
         CloudLookupFailed, "cloud-lookup-failed", While, "The leader cannot ask whether a failed member's machine exists. Grant the named permission.";
         ClientsWithoutCloud, "clients-without-cloud", While, "The leader cannot tell when some clients' machines are terminated. Set `cloud.enabled` or `advertise_reconnect_timeout` on them.";
     }
     "Limits" {
-        StateNearlyFull, "state-nearly-full", While, "The state approaches its [quota](quota.md). Raise the quota, or delete what you no longer need.";
+        StateNearlyFull, "state-nearly-full", While, "The state approaches its [quota](quota.md), or 40,000 of 50,000 possible nodes are enrolled. Delete what you no longer need, or raise the quota.";
         StateFilledBy, "state-filled-by", While, "The named callers or keys fill the state. Stop that program, or limit its rate.";
-        QuotaAboveMemory, "quota-above-memory", While, "The quota is too large for a server. Add memory, or lower the quota.";
-        QuotaLowered, "quota-lowered", While, "A server with little memory has lowered the default [quota](quota.md). Enlarge or remove it.";
-        RequestsRefused, "requests-refused", While, "A limit refused requests or DNS lookups in the last minutes. See `quorate operator limits show`.";
-        RequestsFailing, "requests-failing", For(30), "Requests to the HTTP API have failed with the quoted kind of error for 20 s or more.";
+        ServerLacksMemory, "server-lacks-memory", While, "A server is too small for the [quota](quota.md), or has lowered the default one. Add memory, or set a lower quota.";
+        RequestsRefused, "requests-refused", For(60), "A limit has refused requests, connections or DNS lookups. Stop the program that exceeds it, or raise it; see `quorate operator limits show`.";
+        RequestsFailing, "requests-failing", For(30), "Requests to the HTTP API, or the refresh of cached results, have failed with the quoted error for 20 s or more.";
         NodeNameHeld, "node-name-held", While, "The catalog still lists an earlier node under this agent's name. The leader removes that node once its sessions have ended, or its machine is gone.";
         SyncRefused, "sync-refused", While, "The servers refuse a service or check of this agent. Remove the named cause.";
         RecursorsSilent, "recursors-silent", While, "No recursor has answered the last three queries. Correct `recursors`, or the firewall.";
-        ConnectionLimit, "connection-limit", For(60), "An HTTP connection exceeded a limit. Find the program with `ss -tnp`, or raise the limit.";
-        CacheStale, "cache-stale", After(10), "A cached result cannot be refreshed. Remove the named cause.";
         AuditLinesLost, "audit-lines-lost", For(60), "A server has dropped audit lines, or keeps no audit log. Check its disk and its `audit` block.";
     }
     "Settings" {
@@ -133,35 +125,28 @@ codes! {
         FilesChanged, "files-changed", After(20), "The configuration files differ from what the agent has loaded. Reload it.";
         ReloadFailed, "reload-failed", While, "The last reload found a mistake, so a restart may fail. Correct it, and reload.";
         RestartNeeded, "restart-needed", While, "A changed setting cannot be reloaded. Restart the agent.";
-        SettingWithoutEffect, "setting-without-effect", While, "A setting lacks another one, or the agent skips its file. `quorate validate` lists these settings.";
+        SettingWithoutEffect, "setting-without-effect", While, "A setting lacks what it needs, such as a certificate without `verify_outgoing` or `acl.enabled` without `quorate acl bootstrap`, or the agent skips its file. Add what is missing, or remove the setting.";
     }
     "Certificates and enrolment" {
-        Unencrypted, "unencrypted-connections", While, "The agent has a certificate, but connects without TLS. Set `verify_outgoing` once all servers have certificates.";
-        CertificateExpiring, "certificate-expiring", While, "A certificate has expired, or will soon. Renew it, and reload.";
-        CaExpiring, "ca-expiring", While, "A CA in `ca_file` or the secret file has expired, or will soon. [Replace it](tls.md#replace-the-ca).";
+        CertificateExpiring, "certificate-expiring", While, "A certificate or a CA has expired, or will soon. Renew the certificate, or [replace the CA](tls.md#replace-the-ca).";
         NotEnrolled, "not-enrolled", For(75), "This client's last [enrolment](secure-join.md) or renewal failed.";
         EnrolmentRefused, "enrolment-refused", For(75), "The leader has refused the named clients.";
         SecretFileUnusable, "secret-file-unusable", While, "The secret file is missing, damaged or outdated, so a restart would fail. Put the current one back.";
         RotationWaiting, "rotation-waiting", After(5), "A [rotation](secure-join.md#rotating-the-secret-file) waits for the named servers, or for your review of the members.";
         OtherSecretFile, "other-secret-file", While, "The cluster's data was used with an unrelated secret file, whose management token still works. Put that file back on all servers, or else delete the named token.";
         NodesLackCa, "nodes-lack-ca", While, "Some enrolled nodes do not trust the new CA yet. Do not use it until they do.";
-        ManyEnrolled, "many-enrolled-nodes", While, "At least 40,000 of 50,000 possible nodes are enrolled. Run `quorate secure-join forget -gone`.";
         MachinesCannotJoin, "machines-cannot-join", For(45), "A machine rejects this server's certificate, has another `datacenter`, has no gossip key, has an address that is not admitted, or has the name or node id of a running member.";
         ServerTlsMismatch, "server-tls-mismatch", After(5), "TLS with another server fails. Give all servers the same secret file or CA.";
-        NodesWithoutRule, "nodes-without-rule", While, "Running nodes match none of `secure_join.rules`, so they lose their services and DNS. Put the old rule back beside the new one, or revoke them.";
-        NodesOutsideRule, "nodes-outside-rule", While, "Running nodes fail a rule's conditions, or show an unknown token. They still serve. Correct the cause, or revoke them.";
+        NodesOutsideRule, "nodes-outside-rule", While, "Running nodes fail a rule's conditions or show an unknown token, and still serve. Or they match no rule, and lose their services and DNS. Correct the rule, or revoke them.";
         MachineListFailed, "machine-list-failed", While, "A server cannot read a rule's `machines`, so that group's new machines cannot enrol.";
-        SecureJoinDiffers, "secure-join-differs", While, "Servers differ in `secure_join.rules` or the secret file. If all belong to one cluster, give them the same. If not, correct `retry_join`, or the clusters may merge.";
     }
     "Backups" {
         BackupFailed, "backup-failed", While, "A [backup](backups.md) cannot be stored or verified. Repair the store, the permissions or the `backup` block.";
-        BackupSettingIgnored, "backup-setting-ignored", While, "A destination in `snapshot_agent` gets no backups. Correct it, and restart.";
         BackupsNotPruned, "backups-not-pruned", While, "Old backups cannot be deleted. Allow that, or set `backup.retain` to 0.";
         BackupsForked, "backups-forked", While, "The servers' disks were reverted, or a copy of them has used the backup store. [Choose the data to keep](backups.md#after-a-revert-or-a-copy).";
-        BackupRestored, "backup-restored", For(WEEK), "The servers restored a backup that may lack the last writes. Repeat the later revocations of tokens and nodes.";
+        BackupRestored, "backup-restored", For(WEEK), "The servers restored a backup, or somebody ran `snapshot restore` through this agent, so later writes are lost. Repeat the later revocations of tokens and nodes.";
         WritesLost, "writes-lost", For(WEEK), "The cluster has lost acknowledged writes, as after the [revert of a server](servers.md#revert-a-server). The server that warns has kept them.";
         ClientsOnConsul, "clients-on-consul", While, "Clients from Consul's snapshot have not joined yet. [Switch them](migration.md#clients-that-are-late) within 30 minutes of the restore.";
-        SnapshotRestored, "snapshot-restored", For(WEEK), "Somebody ran `snapshot restore` through this agent, so later writes are lost.";
         RestoreWaiting, "restore-waiting", While, "A server waits to restore a backup, or does not serve because its disk has moved or its cluster was replaced.";
         RestoreNeedsOperator, "restore-needs-operator", While, "If all servers were lost, their replacements could not restore a backup without your command.";
         ClusterReplaced, "cluster-replaced", While, "Another cluster has replaced this one, so both may be accepting writes. Stop one of them, whose own writes are then lost.";
@@ -171,15 +156,11 @@ codes! {
         DatacenterUnreachable, "datacenter-unreachable", While, "No server of a [linked datacenter](datacenters.md) answers. Open its server port, or correct `advertise_addr_wan`.";
         DatacenterRefused, "datacenter-refused", While, "Credentials, a version or a removal keep two datacenters apart. Remove the named cause.";
         DatacenterConflict, "datacenter-conflict", While, "Two clusters have the same `datacenter`. Rename the later one.";
-        DatacenterLookupFailed, "datacenter-lookup-failed", While, "A `retry_join_wan` entry fails or finds nothing. Try it with `quorate discover`.";
     }
     "ACLs" {
         AclSyncDenied, "acl-sync-denied", While, "ACLs keep this node, a service or a check out of the catalog. Grant the named rule.";
         AclDnsDenied, "acl-dns-denied", For(60), "ACLs refused a DNS lookup. Set `acl.tokens.dns`, grant `dns` in the client's enrolment, or set `dns_config.trusted_cidrs` on a server.";
         AclTokenUnknown, "acl-token-unknown", While, "The servers do not know `acl.tokens.default`, or the token of a service or check. Replace it.";
-        AclNotEnforced, "acl-not-enforced", While, "The cluster still ignores tokens. Run `quorate acl bootstrap`.";
-        AclPoliciesDiffer, "acl-policies-differ", While, "Servers differ in `acl.enabled` or `acl.default_policy`. Give all the same.";
-        AclPrimariesDiffer, "acl-primaries-differ", While, "This server's `primary_datacenter`, `acl.down_policy` or `acl.token_ttl` differs from the cluster's. Give all servers the same values.";
         AclReplicationFailing, "acl-replication-failing", After(10), "The primary's ACLs cannot be copied. See `quorate acl replication status`.";
         AclReplicationHeld, "acl-replication-held", While, "The primary datacenter is a new cluster, whose ACLs would overwrite the copies here. Restore its backup, or save a snapshot here and run `quorate acl replication accept`.";
         CatalogNotWritable, "catalog-not-writable", While, "The servers refuse this agent's tokens, so its services leave DNS after a minute. Give it valid tokens.";

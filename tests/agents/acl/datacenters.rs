@@ -344,7 +344,7 @@ async fn leader_with_a_misspelt_primary_passes_revocations_on_while_a_voter_is_d
         (is_third && have_votes).then(|| listed["Servers"][2]["ID"].as_str().unwrap().to_owned())
     })
     .await;
-    warns(&wrong, "acl-primaries-differ").await;
+    warns(&wrong, "servers-differ").await;
     second.kill().await;
     let path = format!("operator/raft/transfer-leader?id={id}");
     let moved = send(&first, ROOT, "POST", &path, &json!({})).await;

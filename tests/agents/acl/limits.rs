@@ -210,7 +210,7 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
     ready(&first).await;
     let third = start(3, 1_000_000_000, &[]);
     admit(&first, &third).await;
-    let small = || warning(&first, ROOT, "quota-above-memory");
+    let small = || warning(&first, ROOT, "server-lacks-memory");
     let unaudited = eventually("a warning", || warning(&first, ROOT, "audit-lines-lost")).await;
     assert!(
         unaudited.starts_with("n3 writes no audit log"),
@@ -223,7 +223,12 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
         })
         .await;
     }
-    eventually("a warning", || warning(&first, ROOT, "quota-lowered")).await;
+    eventually("a warning", || async {
+        small()
+            .await
+            .filter(|line| line.contains("lowers the quota"))
+    })
+    .await;
     for (quota, is_too_large) in [(550_000_000, true), (450_000_000, false)] {
         put(&first, "operator/limits", json!({"Quota": quota})).await;
         eventually("the warning follows a set quota", || async {

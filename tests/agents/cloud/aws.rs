@@ -56,7 +56,7 @@ async fn place_comes_from_the_machine_unless_it_is_set_and_a_silent_cloud_delays
         );
         assert_eq!(node["Meta"]["quorate-zone"], zone);
     }
-    warns(&server, "cloud-place-unknown", true).await;
+    warns(&server, "cloud-metadata-unread", true).await;
 }
 
 #[tokio::test]

@@ -157,9 +157,9 @@ async fn stopped_voters_give_up_their_votes_down_to_bootstrap_expect() {
         (servers[0].try_put("/v1/kv/after", "x").await? == 200).then_some(())
     })
     .await;
-    warns(&servers[0], "dead-voters", true).await;
+    warns(&servers[0], "failed servers still count", true).await;
     assert_eq!(servers[0].put("/v1/agent/force-leave/n5", "").await.0, 200);
-    warns(&servers[0], "few-voters", true).await;
+    warns(&servers[0], "expected servers vote", true).await;
 }
 
 #[tokio::test]

@@ -88,7 +88,7 @@ async fn client_without_credentials_drains_on_a_notice_and_is_removed() {
     install(world, "inventory", "#!/bin/sh\nexit 1\n").await;
     let env = vec![("INVENTORY_MACHINE".to_owned(), machine)];
     let mut client = world.agent_in(2, &[ENABLED, WEB, &cloud, &world.list([1])[0]], env);
-    warns(&client, "cloud-place-unknown", true).await;
+    warns(&client, "cloud-metadata-unread", true).await;
     let script = std::fs::read_to_string(format!("{FOLDER}/quorate-provider-inventory")).unwrap();
     install(world, "inventory", &script).await;
     eventually("the catalog has the client's zone", || async {

@@ -265,7 +265,7 @@ async fn partial_answer_holds_back_servers_that_have_found_each_other() {
     first.sees(3).await;
     eventually("only the source is awaited", || async {
         let (_, why) = first.try_get("/v1/agent/why").await?;
-        why.contains("source-awaited").then_some(())
+        why.contains("waits for this entry").then_some(())
     })
     .await;
     assert!(!first.log_text().contains("joined cluster"));

@@ -455,11 +455,11 @@ async fn reload_and_leader_warn_of_running_nodes_that_lose_their_rule() {
             .contains("1 of the running nodes will lose rights"),
         "{output:?}"
     );
-    site.warns("nodes-without-rule", true).await;
+    site.warns("match no rule", true).await;
 
     site.world.write("rules/web.hcl", &rule);
     assert_eq!(site.run(&["reload"]).await.stderr, "");
-    site.warns("nodes-without-rule", false).await;
+    site.warns("match no rule", false).await;
 }
 
 #[tokio::test]

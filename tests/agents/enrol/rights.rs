@@ -186,7 +186,7 @@ async fn leader_with_a_misspelt_rule_takes_no_grant_and_hands_over() {
     let (odd, its_file) = (&cluster.servers[at.unwrap()], &files[at.unwrap()]);
     let warns = async || {
         let (_, why) = odd.get(&format!("/v1/agent/why?token={ROOT}")).await;
-        why.contains("secure-join-differs")
+        why.contains("servers-differ")
     };
 
     std::fs::write(its_file, right.replace("a@shop", "a@shpo")).unwrap();

@@ -162,7 +162,7 @@ async fn dead_voter_that_stays_is_reported_with_the_command_that_removes_it() {
     all_vote(&servers).await;
     eventually("the warning ends", || async {
         let why: Value = servers[0].get_json("/v1/agent/why").await;
-        (!why.to_string().contains("dead-voters")).then_some(())
+        (!why.to_string().contains("failed servers still count")).then_some(())
     })
     .await;
 }

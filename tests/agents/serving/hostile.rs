@@ -193,7 +193,7 @@ async fn idle_connections_leave_descriptors_for_server() {
             })
             .await;
             assert!(
-                why.contains("connection-limit") && why.contains("LimitNOFILE"),
+                why.contains("requests-refused") && why.contains("LimitNOFILE"),
                 "{why}"
             );
             let refused = crate::support::quorate(&["members"], Some(agent.url("")))

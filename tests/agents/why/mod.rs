@@ -268,7 +268,7 @@ async fn single_server_whose_join_name_does_not_resolve_is_told_a_way_out_that_w
     let mut server = world.agent(1, &flags);
     eventually("it names the way out", || async {
         let (_, body) = server.try_get("/v1/agent/why").await?;
-        (body.contains("source-awaited") && body.contains("bootstrap_safety")).then_some(())
+        (body.contains("waits for this entry") && body.contains("bootstrap_safety")).then_some(())
     })
     .await;
     server.kill().await;

@@ -76,7 +76,7 @@ impl WanLookup {
             tokio::select! {
                 Some(done) = self.work.next() => {
                     self.finish(done);
-                    warnings.set(WarningCode::DatacenterLookupFailed, self.warning());
+                    warnings.set(WarningCode::JoinLookupFailed, self.warning());
                 }
                 Some(source) = self.files.changed() => self.handle(Event::Changed(source)),
                 _ = ticks.tick() => self.follow_table(&mut before),

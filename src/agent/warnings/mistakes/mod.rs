@@ -7,7 +7,6 @@ pub(super) mod versions;
 use std::net::SocketAddr;
 
 use quorate_base::datadir::Reset;
-use quorate_base::tls::Tls;
 use quorate_base::types::{Announcement, ClusterId, MemberStatus, Reason, Warning, short_list};
 use quorate_gossip::members::alive_servers;
 use quorate_gossip::{ConflictKind, Roster, SeenConflict};
@@ -310,28 +309,22 @@ pub(super) fn lacking_ca(components: &Components) -> Option<Warning> {
 }
 
 pub(super) fn expiring(components: &Components) -> Option<Warning> {
-    let mut expiries = [&components.tls, components.settings.https()]
-        .into_iter()
-        .filter_map(Tls::expiry);
-    let line = expiries.find_map(|it| it.warning(components.host.now_ms()))?;
-    let advice = format!(
-        "Renew the certificate of {}, and reload it (`systemctl reload quorate`). \
-         An agent that has enrolled \
-         renews by itself, and logs why it cannot.",
+    let all = [&components.tls, components.settings.https()];
+    let now = components.host.now_ms();
+    let own = all.iter().find_map(|tls| tls.expiry()?.warning(now));
+    let ca = all.iter().find_map(|tls| tls.ca_expiry()?.warning(now));
+    let renew = format!(
+        "Renew the certificate of {}, and reload it (`systemctl reload quorate`). An agent that has \
+         enrolled renews by itself, and logs why it cannot.",
         components.config.node_name
     );
-    Some(Warning::new(line, advice))
-}
-
-pub(super) fn ca_expiring(components: &Components) -> Option<Warning> {
-    let mut expiries = [&components.tls, components.settings.https()]
-        .into_iter()
-        .filter_map(Tls::ca_expiry);
-    let line = expiries.find_map(|it| it.warning(components.host.now_ms()))?;
-    let advice = "Replace the CA as the manual's page on TLS describes, and remove the old one from \
-                  `ca_file`. A secret file gets a new CA from `quorate secure-join rotate`. \
-                  Agents go on trusting an expired CA, but other programs refuse it.";
-    Some(Warning::new(line, advice))
+    let replace = "Replace the CA as the manual's page on TLS describes, and remove the old one from \
+                   `ca_file`. A secret file gets a new CA from `quorate secure-join rotate`. \
+                   Agents go on trusting an expired CA, but other programs refuse it.";
+    Warning::joined([
+        own.map(|line| Warning::new(line, renew)),
+        ca.map(|line| Warning::new(line, replace)),
+    ])
 }
 
 #[cfg(test)]

@@ -8,8 +8,12 @@ use quorate_state::Version;
 
 use crate::components::Components;
 
+pub(crate) fn too_old(components: &Components) -> Option<Warning> {
+    Warning::joined([old_servers(components), old_agents(components)])
+}
+
 /// The servers of this datacenter.
-pub(crate) fn old_servers(components: &Components) -> Option<Warning> {
+fn old_servers(components: &Components) -> Option<Warning> {
     let versions = components
         .raft()
         .map(|raft| Versions::observe(raft, &components.gossip));
@@ -33,7 +37,7 @@ fn servers_warning(required: Version, servers: &[Member]) -> Option<Warning> {
 }
 
 /// On a server, the clients and the servers of linked datacenters.
-pub(crate) fn old_agents(components: &Components) -> Option<Warning> {
+fn old_agents(components: &Components) -> Option<Warning> {
     components.server.as_ref()?;
     let roster = components.gossip.roster();
     let clients = roster

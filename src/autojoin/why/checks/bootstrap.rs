@@ -53,11 +53,10 @@ fn too_few_servers(state: Readiness, facts: &Facts) -> Problem {
         };
     }
     let names = short_list(&facts.listed_clients);
-    Problem::caused_by(
+    Problem::with_remedy(
         state.and(&format!(
             "listed for joining, but running as a client: {names}"
         )),
-        WarningCode::ListedClient,
         format!(
             "If {names} should be a server, set `server = true` (`-server`) there and restart it. \
              Otherwise start the missing servers."
@@ -141,7 +140,7 @@ fn silent_peers(state: Readiness, facts: &Facts) -> Problem {
          query, or shorten the list; then restart. If an address is this server's own, such as a \
          virtual one that it cannot reach from inside, remove that entry."
     );
-    Problem::caused_by(state, WarningCode::GossipPortClosed, remedy)
+    Problem::with_remedy(state, remedy)
 }
 
 fn not_added(mut state: Readiness, facts: &Facts) -> Problem {

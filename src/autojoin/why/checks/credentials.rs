@@ -149,7 +149,7 @@ fn refusal_problem(said: Readiness, facts: &Facts) -> Problem {
         Problem::with_remedy(said, CHECK_CLOCKS.to_owned())
     } else if is_mismatch && facts.has_secret_file {
         let remedy = compare_secret_files(&said, facts);
-        Problem::caused_by(said, WarningCode::SecureJoinDiffers, remedy)
+        Problem::caused_by(said, WarningCode::ServersDiffer, remedy)
     } else {
         Problem::new(said)
     }

@@ -64,7 +64,6 @@ pub(in crate::why) fn lookups(facts: &Facts) -> Outcome {
         ..Problem::new(said)
     };
     if is_awaited {
-        problem.cause = Some(WarningCode::SourceAwaited);
         problem.remedy = Some(format!(
             "{} The bootstrap waits for this entry, because it may list the servers of an existing \
              cluster, and going on would then create a second one. If there is none, you can also \

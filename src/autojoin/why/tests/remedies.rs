@@ -80,14 +80,15 @@ fn failed_lookup_shows_the_providers_error_and_remedy() {
 
 #[test]
 fn failed_lookup_is_awaited_only_if_no_server_is_lacking() {
-    for (lacking, cause) in [(0, Some(WarningCode::SourceAwaited)), (2, None)] {
+    for (lacking, is_awaited) in [(0, true), (2, false)] {
         let facts = Facts {
             lacking,
             founding: Some(said(Reason::WaitingUnknownPeers, &["a"])),
             sources: vec![source("a", Some(Reason::DiscoveryFailed))],
             ..server()
         };
-        assert_eq!(first(&facts).cause, cause);
+        let advice = first(&facts).advice();
+        assert_eq!(advice.contains("waits for this entry"), is_awaited);
     }
 }
 

@@ -305,7 +305,7 @@ impl Replica {
 
     /// The warnings about this server's setting and, in a secondary, about replication.
     pub fn warnings(&self) -> Vec<(WarningCode, Option<Warning>)> {
-        let mut all = vec![(WarningCode::AclPrimariesDiffer, self.setting_warning())];
+        let mut all = vec![(WarningCode::ServersDiffer, self.setting_warning())];
         if let Some(primary) = self.primary() {
             let failing = self.failure_warning(&primary).filter(|_| self.leads());
             let held = self.hold_warning(&primary).filter(|_| self.leads());

@@ -76,5 +76,5 @@ pub fn show_manual_restore(warnings: &Warnings, now_ms: u64, taken_ms: Option<u6
         "Nothing is needed if that was intended. This notice ends after a week, or when this agent \
          restarts.",
     );
-    warnings.note(WarningCode::SnapshotRestored, notice);
+    warnings.note(WarningCode::BackupRestored, notice);
 }

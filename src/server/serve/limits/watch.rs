@@ -33,8 +33,8 @@ pub async fn watch(local: Local, warnings: Warnings) {
         ask_servers(&local, &mut servers).await;
         follow_memory(&local, &servers, replay.state_bytes(&local).min(before)).await;
         warnings.set(WarningCode::AuditLinesLost, audit_trouble(&local, &servers));
-        warnings.set(WarningCode::QuotaAboveMemory, quota_above_memory(&local));
-        warnings.set(WarningCode::QuotaLowered, quota_lowered(&local));
+        let too_small = Warning::joined([quota_above_memory(&local), quota_lowered(&local)]);
+        warnings.set(WarningCode::ServerLacksMemory, too_small);
         let quota = &local.writes.quota;
         if period_began.elapsed() >= PERIOD {
             period_began = Instant::now();

@@ -232,7 +232,7 @@ pub(super) const MISTAKES: &[Mistake] = &[
             scene.lane.world.write("3.hcl", &acl("allow"));
             scene.restart(3).await;
         }),
-        &[(1, &["acl-policies-differ", "n3 allows by default"]), (3, &["acl-policies-differ"])]),
+        &[(1, &["servers-differ", "n3 allows by default"]), (3, &["servers-differ"])]),
     row("accessor id as the agent token", |scene| Box::pin(async move {
             scene.enrol().await;
             let token = scene.put(1, "acl/token", json!({})).await;
@@ -257,7 +257,7 @@ pub(super) const MISTAKES: &[Mistake] = &[
                 scene.connections.push(connection.unwrap());
             }
         }),
-        &[(4, &["connection-limit", "limit of 64 open files", "LimitNOFILE"])]),
+        &[(4, &["requests-refused", "limit of 64 open files", "LimitNOFILE"])]),
     row("enrolment record of another user", |scene| Box::pin(async move {
             scene.enrol().await;
             let record = scene.lane.world.path("data-4/enrolment.record");
@@ -270,7 +270,7 @@ pub(super) const MISTAKES: &[Mistake] = &[
     Mistake {
         before: |lane| add_ca(lane, 2001),
         ..row("expired CA", |_| Box::pin(async {}),
-            &[(1, &[READY, "ca-expiring", "consul-agent-ca.pem expired at 2001"])])
+            &[(1, &[READY, "certificate-expiring", "consul-agent-ca.pem expired at 2001"])])
     },
     row("reloads that apply nothing", |scene| Box::pin(async move {
             scene.configure(1, "log_levle = \"debug\"");
