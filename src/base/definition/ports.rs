@@ -42,6 +42,11 @@ fn validate(ports: &[ServicePort], single_port: u16) -> Result<(), String> {
         if name.trim().is_empty() || name.len() > NAME_MAX {
             return Err(format!("each needs a name of 1 to {NAME_MAX} bytes"));
         }
+        if name.contains('.') {
+            return Err(format!(
+                "DNS cannot find the name {name:?}, because it has a dot; use a hyphen"
+            ));
+        }
         if *port == 0 {
             return Err(format!("{name:?} needs a port from 1 to 65535"));
         }

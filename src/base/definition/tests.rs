@@ -222,6 +222,7 @@ fn invalid_ports_are_refused() {
         (json!({"Name": "grpc"}), 0, "needs a port"),
         (json!({"Name": "grpc", "Port": 65_536}), 0, "Ports.Port"),
         (json!({"Name": "HTTP", "Port": 81}), 0, "occurs twice"),
+        (json!({"Name": "admin.ui", "Port": 81}), 0, "has a dot"),
         (
             json!({"Name": "b", "Port": 81, "Default": true}),
             0,
