@@ -227,14 +227,8 @@ async fn download(
     param: (&str, &str),
     file: &mut File,
 ) -> io::Result<()> {
-    let mut body = client
-        .stream(endpoint, &[param], None)
-        .await
-        .map_err(io::Error::other)?;
-    while let Some(bytes) = body.next().await.map_err(io::Error::other)? {
-        file.write_all(&bytes)?;
-    }
-    Ok(())
+    let body = client.stream(endpoint, &[param], None).await;
+    body.map_err(io::Error::other)?.copy_to(file).await
 }
 
 /// Packs `dir` into a `.tar.gz` archive, then deletes `dir`. Only the archive's owner can read the

@@ -267,10 +267,8 @@ fn setup_line(group: &Value) -> String {
 impl Groups {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
-        let got = client.get("/v1/secure-join/groups", "", &[]).await;
-        let groups: Vec<Value> = got
-            .and_then(|got| got.json())
-            .map_err(Failure::context("Error"))?;
+        let groups = client.get_json("/v1/secure-join/groups", &[]).await;
+        let groups: Vec<Value> = groups.map_err(Failure::context("Error"))?;
         if self.format.is_json() {
             return print_json(&groups, world);
         }

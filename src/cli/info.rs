@@ -123,7 +123,7 @@ impl Info {
             let parts = Vec::new();
             return Ok(Frame { parts, lines });
         }
-        let headline = match client.get(WHY, "", &[]).await.and_then(|got| got.json()) {
+        let headline = match client.get_json(WHY, &[]).await {
             Ok(why) => vec![why::headline(&why)],
             // Consul has no `/v1/agent/why` endpoint. Skip the readiness summary instead of
             // failing, so that this command also works against a Consul agent.
@@ -146,7 +146,7 @@ const fn text(lines: Vec<String>) -> Part {
 }
 
 async fn fetch<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, Failure> {
-    let decoded = client.get(path, "", &[]).await.and_then(|got| got.json());
+    let decoded = client.get_json(path, &[]).await;
     decoded.map_err(|error| failure(&error))
 }
 

@@ -129,7 +129,7 @@ impl Keyring {
             .out
             .line(format!("==> Gathering installed {which}encryption keys..."));
         let local = self.local_only.then_some(("local-only", "true"));
-        let pools: Vec<KeyringJson> = client.get(PATH, "", local.as_slice()).await?.json()?;
+        let pools: Vec<KeyringJson> = client.get_json(PATH, local.as_slice()).await?;
         for pool in pools {
             let lan = format!("{} (LAN):", pool.datacenter);
             world.out.line("");

@@ -73,8 +73,7 @@ impl Leave {
 /// Sleeps for one poll interval, then asks the leaving agent which steps it has completed.
 async fn seen_stages(client: &Client) -> Vec<String> {
     tokio::time::sleep(POLL_INTERVAL).await;
-    let response = client.get("/v1/agent/why", "", &[]).await;
-    let why: Option<WhyJson> = response.and_then(|got| got.json()).ok();
+    let why: Option<WhyJson> = client.get_json("/v1/agent/why", &[]).await.ok();
     let line = why.filter(|why| why.code == Reason::Leaving.code());
     let line = line.map_or_default(|why| why.line);
     let (_, stages) = line.split_once(": ").unwrap_or_default();
@@ -141,8 +140,7 @@ impl ForceLeave {
 /// with a token that may not read them, so this fails only if the agent hangs.
 async fn is_running(client: &Client, name: &str) -> Result<bool, Failure> {
     const ALIVE: u8 = 1;
-    let response = client.get("/v1/agent/members", "", &[]).await;
-    let mut named: Vec<MemberJson> = match response.and_then(|got| got.json()) {
+    let mut named: Vec<MemberJson> = match client.get_json("/v1/agent/members", &[]).await {
         Err(error @ ClientError::Silent { .. }) => {
             return Err(Failure::context("Error force leaving")(error));
         }

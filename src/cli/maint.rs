@@ -95,8 +95,8 @@ impl Maint {
 
     async fn list(&self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
-        let got = client.get("/v1/agent/checks", "", &[]).await;
-        let checks: Result<BTreeMap<String, Check>, _> = got.and_then(|got| got.json());
+        let checks: Result<BTreeMap<String, Check>, _> =
+            client.get_json("/v1/agent/checks", &[]).await;
         let checks = checks.map_err(Failure::context("Error getting checks"))?;
         for check in checks.values() {
             let mut lines = Vec::new();

@@ -82,8 +82,8 @@ impl Members {
         let mut params = vec![("segment", self.segment.as_str())];
         params.extend(self.wan.then_some(("wan", "1")));
         params.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
-        let response = client.get("/v1/agent/members", "", &params).await;
-        let members: Result<Vec<MemberJson>, _> = response.and_then(|got| got.json());
+        let members: Result<Vec<MemberJson>, _> =
+            client.get_json("/v1/agent/members", &params).await;
         let mut members = members.map_err(Failure::context("Error retrieving members"))?;
         members.retain(|member| status.is_match(status_name(member)));
         members.iter_mut().for_each(add_display_tags);

@@ -83,12 +83,7 @@ async fn by_signal(pid: i32) -> Result<(), String> {
 }
 
 async fn nodes_losing_rights(client: &Client) -> Option<String> {
-    let agent: Value = client
-        .get("/v1/agent/self", "", &[])
-        .await
-        .ok()?
-        .json()
-        .ok()?;
+    let agent: Value = client.get_json("/v1/agent/self", &[]).await.ok()?;
     let count = agent.pointer("/Stats/quorate/nodes_reduced_by_reload")?;
     count.as_str().map(str::to_owned)
 }

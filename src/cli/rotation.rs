@@ -15,16 +15,14 @@ const DIGEST_CHARS: usize = 19;
 
 /// The status of each datacenter that answers, and a line for each that does not or cannot be asked.
 async fn ask(client: &Client) -> Result<(Vec<Status>, Vec<String>), ClientError> {
-    let own: Status = client.get(STATUS, "", &[]).await?.json()?;
-    let names = client.get("/v1/catalog/datacenters", "", &[]).await?;
-    let mut names: Vec<String> = names.json()?;
+    let own: Status = client.get_json(STATUS, &[]).await?;
+    let mut names: Vec<String> = client.get_json("/v1/catalog/datacenters", &[]).await?;
     let here = own.datacenter.clone();
     names.retain(|it| *it != here);
     names.sort();
     let (mut all, mut silent) = (vec![own], Vec::new());
     for name in &names {
-        let got = client.get(STATUS, "", &[("dc", name)]).await;
-        match got.and_then(|it| it.json()) {
+        match client.get_json(STATUS, &[("dc", name)]).await {
             Ok(status) => all.push(status),
             Err(error) => silent.push(format!("{name} does not answer: {error}")),
         }

@@ -70,7 +70,7 @@ impl Rtt {
         if let Some(name) = self.nodes.get(1) {
             return Ok(name.clone());
         }
-        let SelfJson { config, .. } = client.get("/v1/agent/self", "", &[]).await?.json()?;
+        let SelfJson { config, .. } = client.get_json("/v1/agent/self", &[]).await?;
         if self.wan {
             return Ok(format!("{}.{}", config.node_name, config.datacenter));
         }
@@ -79,11 +79,11 @@ impl Rtt {
 
     async fn coordinates(&self, client: &Client) -> Result<Vec<NodeCoordinateJson>, ClientError> {
         if !self.wan {
-            return client.get("/v1/coordinate/nodes", "", &[]).await?.json();
+            return client.get_json("/v1/coordinate/nodes", &[]).await;
         }
-        let got = client.get("/v1/coordinate/datacenters", "", &[]).await?;
+        let areas: Vec<Area> = client.get_json("/v1/coordinate/datacenters", &[]).await?;
         let mut servers = Vec::new();
-        for area in got.json::<Vec<Area>>()? {
+        for area in areas {
             for mut server in area.coordinates {
                 server.node = format!("{}.{}", server.node, area.datacenter);
                 servers.push(server);

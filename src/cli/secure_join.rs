@@ -220,10 +220,7 @@ impl Cluster {
         if let Self::List(List { format, .. }) = &self
             && format.is_json()
         {
-            let nodes = client
-                .get(NODES, "", &[])
-                .await
-                .and_then(|got| got.json::<Value>());
+            let nodes = client.get_json::<Value>(NODES, &[]).await;
             return print_json(&nodes.map_err(Failure::context("Error"))?, world);
         }
         let sent = self.send(&client, world).await;
@@ -345,7 +342,7 @@ async fn forget_gone(client: &Client, world: &mut World) -> Result<(), Box<dyn E
 
 /// A table of nodes or join tokens, with these fields and their grants.
 async fn list(client: &Client, path: &str, columns: &[&str]) -> Result<String, ClientError> {
-    let items: Vec<Value> = client.get(path, "", &[]).await?.json()?;
+    let items: Vec<Value> = client.get_json(path, &[]).await?;
     let missing = missing_policies(client, &items).await;
     let header = columns.iter().chain(&["Grants"]);
     let mut rows = vec![header.map(ToString::to_string).collect()];
@@ -358,7 +355,7 @@ async fn list(client: &Client, path: &str, columns: &[&str]) -> Result<String, C
 
 /// A table of where the nodes are, and of what they have shown.
 async fn details(client: &Client) -> Result<String, ClientError> {
-    let nodes: Vec<Value> = client.get(NODES, "", &[]).await?.json()?;
+    let nodes: Vec<Value> = client.get_json(NODES, &[]).await?;
     let header = [
         "Node",
         "State",
@@ -406,8 +403,7 @@ pub(super) async fn missing_policies(client: &Client, items: &[Value]) -> BTreeS
     if named.is_empty() {
         return named;
     }
-    let got = client.get("/v1/acl/policies", "", &[]).await;
-    let Ok(policies) = got.and_then(|it| it.json::<Vec<Value>>()) else {
+    let Ok(policies) = client.get_json::<Vec<Value>>("/v1/acl/policies", &[]).await else {
         return BTreeSet::new();
     };
     let existing = policies

@@ -26,10 +26,8 @@ pub(super) struct Ui {
 impl Ui {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
-        let own = client.get("/v1/agent/self", "", &[]).await;
-        let own: Value = own
-            .and_then(|got| got.json())
-            .map_err(Failure::context("Error"))?;
+        let own = client.get_json("/v1/agent/self", &[]).await;
+        let own: Value = own.map_err(Failure::context("Error"))?;
         let field = |path| own.pointer(path).unwrap_or(&Value::Null);
         if field("/DebugConfig/ui_config/enabled") == false {
             return Err(Failure::new(
@@ -52,12 +50,9 @@ impl Ui {
                 "Description": "quorate ui", "Policies": [{"Name": policy}], "Local": true,
                 "ExpirationTTL": self.ttl,
             });
-            let created = client
-                .put("/v1/acl/token", "", &[], token.to_string().into())
-                .await;
-            let created: Value = created
-                .and_then(|got| got.json())
-                .map_err(Failure::context("Error"))?;
+            let created = client.put("/v1/acl/token", "", &[], token.to_string().into());
+            let created = created.await.and_then(|got| got.json::<Value>());
+            let created = created.map_err(Failure::context("Error"))?;
             link += "#token=";
             link += created
                 .get("SecretID")

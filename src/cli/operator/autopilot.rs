@@ -89,20 +89,17 @@ impl SetConfig {
     /// Updates the autopilot settings with a read-modify-write. The write fails if someone else has
     /// changed the settings since the read.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let fail =
-            |why: String| Failure::new(format!("Error setting Autopilot configuration: {why}"));
+        let failed = "Error setting Autopilot configuration";
         let client = self.agent.client(&world.env)?;
         let mut params = self.server.params();
         let mut config = fetch_config(&client, &params).await?;
         self.change(&mut config);
         let index = config.modify_index.to_string();
         params.push(("cas", &index));
-        let body = serde_json::to_vec(&config).map_err(|error| fail(error.to_string()))?;
+        let body = serde_json::to_vec(&config).map_err(Failure::context(failed))?;
         let response = client.put(CONFIGURATION, "", &params, body.into()).await;
-        let written: bool = response
-            .and_then(|got| got.json())
-            .map_err(|error| fail(error.to_string()))?;
-        if !written {
+        let written = response.and_then(|got| got.json::<bool>());
+        if !written.map_err(Failure::context(failed))? {
             let why = "Configuration could not be atomically updated, please try again";
             return Err(Failure::new(why.to_owned()));
         }
@@ -157,13 +154,11 @@ pub(in crate::cli) struct State {
 impl State {
     /// Fetches the autopilot state from the leader, through the agent, and prints it.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let fail = |why: String| Failure::new(format!("Error querying Autopilot state: {why}"));
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/autopilot/state";
-        let response = client.get(path, "", &self.server.params()).await;
-        let state: AutopilotStateJson = response
-            .and_then(|got| got.json())
-            .map_err(|error| fail(error.to_string()))?;
+        let state = client.get_json(path, &self.server.params()).await;
+        let state: AutopilotStateJson =
+            state.map_err(Failure::context("Error querying Autopilot state"))?;
         if self.format.is_json() {
             return print_json(&state, world);
         }
@@ -176,8 +171,7 @@ async fn fetch_config(
     client: &Client,
     params: &[(&str, &str)],
 ) -> Result<AutopilotConfigJson, Failure> {
-    let response = client.get(CONFIGURATION, "", params).await;
-    let config = response.and_then(|got| got.json());
+    let config = client.get_json(CONFIGURATION, params).await;
     config.map_err(Failure::context("Error querying Autopilot configuration"))
 }
 

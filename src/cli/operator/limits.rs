@@ -116,7 +116,7 @@ impl Set {
 
 /// The report for a command that has to succeed without it.
 async fn fetch(client: &Client, params: &[(&str, &str)]) -> Option<Report> {
-    client.get(LIMITS, "", params).await.ok()?.json().ok()
+    client.get_json(LIMITS, params).await.ok()
 }
 
 fn warn(report: &Report, world: &mut World) {
@@ -128,9 +128,8 @@ fn warn(report: &Report, world: &mut World) {
 impl Show {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
-        let response = client.get(LIMITS, "", &self.server.params()).await;
-        let report = response.and_then(|response| response.json::<AgentReport>());
-        let report = report.map_err(Failure::context("Error reading the limits"))?;
+        let report = client.get_json(LIMITS, &self.server.params()).await;
+        let report: AgentReport = report.map_err(Failure::context("Error reading the limits"))?;
         if self.format.is_json() {
             return print_json(&report, world);
         }

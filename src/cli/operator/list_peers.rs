@@ -27,12 +27,10 @@ impl ListPeers {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/raft/configuration";
-        let response = client.get(path, "", &self.read.params()).await;
+        let failed = "Error getting peers: Failed to retrieve raft configuration";
+        let configuration = client.get_json(path, &self.read.params()).await;
         let configuration: RaftConfigurationJson =
-            response.and_then(|got| got.json()).map_err(|error| {
-                let why = format!("Failed to retrieve raft configuration: {error}");
-                Failure::new(format!("Error getting peers: {why}"))
-            })?;
+            configuration.map_err(Failure::context(failed))?;
         if self.format.is_json() {
             return print_json(&configuration, world);
         }

@@ -101,14 +101,10 @@ impl Instances {
         let mut params = self.read.params();
         params.retain(|(name, _)| *name != "dc");
         params.extend(self.all_datacenters.then_some(("global", "true")));
-        let mut report: Report = client
-            .get("/v1/operator/usage", "", &params)
-            .await?
-            .json()?;
+        let mut report: Report = client.get_json("/v1/operator/usage", &params).await?;
         for (datacenter, counts) in &mut report.usage {
             let params = [&params[..], &[("dc", datacenter.as_str())]].concat();
-            let nodes: Vec<IgnoredAny> =
-                client.get("/v1/catalog/nodes", "", &params).await?.json()?;
+            let nodes: Vec<IgnoredAny> = client.get_json("/v1/catalog/nodes", &params).await?;
             counts.nodes = nodes.len();
         }
         Ok(report)

@@ -246,9 +246,8 @@ async fn is_needed_for_quorum(config: &Config) -> bool {
     let Some(client) = local_api::client(config).filter(|_| config.mode == Mode::Server) else {
         return false;
     };
-    let state = client.get("/v1/operator/autopilot/state", "", &[]).await;
-    let state = state.and_then(|got| got.json::<AutopilotStateJson>());
-    state.is_ok_and(|state| state.failure_tolerance == 0)
+    let state = client.get_json("/v1/operator/autopilot/state", &[]).await;
+    state.is_ok_and(|state: AutopilotStateJson| state.failure_tolerance == 0)
 }
 
 /// Runs the agent with its previous files again. `before` is the unit as it was with them.

@@ -83,8 +83,8 @@ async fn check_other_servers(config: &Config, is_running: bool) -> Result<(), St
     let client = local_api::client(config).filter(|_| is_running);
     let client = client
         .ok_or_else(|| format!("this server does not answer, so it cannot leave. {ONLY_COPY}"))?;
-    let voters = client.get("/v1/status/peers", "", &[]).await;
-    match voters.and_then(|got| got.json::<Vec<String>>()) {
+    let voters: Result<Vec<String>, _> = client.get_json("/v1/status/peers", &[]).await;
+    match voters {
         Ok(voters) if voters.len() > 1 => Ok(()),
         Ok(_) => Err(format!("no other server votes. {ONLY_COPY}")),
         Err(error) => Err(format!(

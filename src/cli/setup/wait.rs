@@ -186,5 +186,5 @@ async fn explain(config: &Config, unit: &Unit, world: &mut World) {
 
 async fn ask(config: &Config) -> Option<WhyJson> {
     let client = local_api::client(config)?;
-    client.get("/v1/agent/why", "", &[]).await.ok()?.json().ok()
+    client.get_json("/v1/agent/why", &[]).await.ok()
 }

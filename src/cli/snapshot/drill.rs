@@ -1,7 +1,7 @@
 //! `snapshot drill`: opens a backup in this process, so that nothing listens with its secrets.
 
 use std::fs::File;
-use std::io::{self, BufReader, Seek as _, Write as _};
+use std::io::{self, BufReader, Seek as _};
 use std::path::PathBuf;
 
 use base64::Engine as _;
@@ -122,10 +122,8 @@ async fn from_server(
         let body = client
             .stream(stored::AT_SERVER, &[("url", &wanted.url)], None)
             .await;
-        let (mut body, mut file) = (body.map_err(io::Error::other)?, tempfile::tempfile()?);
-        while let Some(chunk) = body.next().await.map_err(io::Error::other)? {
-            file.write_all(&chunk)?;
-        }
+        let (body, mut file) = (body.map_err(io::Error::other)?, tempfile::tempfile()?);
+        body.copy_to(&mut file).await?;
         file.rewind()
             .map(|()| BufReader::with_capacity(super::BUFFER_BYTES, file))
     };

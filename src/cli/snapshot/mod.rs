@@ -98,9 +98,8 @@ impl Restore {
 
 /// The agent's datacenter. A URL may have the backups of others too.
 async fn own_datacenter(client: &quorate_http::Client) -> Result<String, Failure> {
-    let own = client.get("/v1/agent/self", "", &[]).await;
-    let own = own.and_then(|it| it.json::<serde_json::Value>());
-    let own = own.map_err(Failure::context("Error restoring snapshot"))?;
+    let own = client.get_json("/v1/agent/self", &[]).await;
+    let own: serde_json::Value = own.map_err(Failure::context("Error restoring snapshot"))?;
     let name = own.pointer("/Config/Datacenter").and_then(|it| it.as_str());
     Ok(name.unwrap_or_default().to_owned())
 }

@@ -1,7 +1,7 @@
 //! `snapshot save`. An existing file is replaced only by a complete and verified snapshot.
 
 use std::fs::{self, File};
-use std::io::{self, Seek as _, Write as _};
+use std::io::{self, Seek as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -80,10 +80,8 @@ impl Save {
         let saving = async {
             let nothing = Some(io::BufReader::new(File::open("/dev/null")?));
             let answer = client.stream(stored::AT_SERVER, &[], nothing).await;
-            let (mut answer, mut body) = (answer.map_err(io::Error::other)?, Vec::new());
-            while let Some(chunk) = answer.next().await.map_err(io::Error::other)? {
-                body.extend(chunk);
-            }
+            let mut body = Vec::new();
+            answer.map_err(io::Error::other)?.copy_to(&mut body).await?;
             io::Result::Ok(serde_json::from_slice::<Value>(&body)?)
         };
         let progress = |time: Duration| format!("Saving for {} s", time.as_secs());
@@ -104,10 +102,8 @@ impl Save {
         world: &mut World,
     ) -> Result<(), Failure> {
         let (keys, failed) = (self.keys.read(world)?, "Error saving snapshot");
-        let own = client.get("/v1/agent/self", "", &[]).await;
-        let own: Value = own
-            .and_then(|it| it.json())
-            .map_err(Failure::context(failed))?;
+        let own = client.get_json("/v1/agent/self", &[]).await;
+        let own: Value = own.map_err(Failure::context(failed))?;
         let text = |at| own.pointer(at).and_then(Value::as_str).unwrap_or_default();
         let datacenter = text("/Config/Datacenter");
         let is_elsewhere =
@@ -139,10 +135,7 @@ impl Save {
         let body = client
             .stream("/v1/snapshot", &self.read.params(), None)
             .await;
-        let mut body = body.map_err(io::Error::other)?;
-        while let Some(chunk) = body.next().await.map_err(io::Error::other)? {
-            file.write_all(&chunk)?;
-        }
+        body.map_err(io::Error::other)?.copy_to(&mut *file).await?;
         file.sync_all()?;
         file.rewind()?;
         Ok(Archive::unpack(file, |_state| Ok(()))?.meta.index)
@@ -176,7 +169,7 @@ impl Save {
         if self.append_filename.is_empty() {
             return Ok(given.to_owned());
         }
-        let own: Value = client.get("/v1/agent/self", "", &[]).await?.json()?;
+        let own: Value = client.get_json("/v1/agent/self", &[]).await?;
         let text = |at| own.pointer(at).and_then(Value::as_str).unwrap_or_default();
         let is_leader = text("/Stats/consul/leader") == "true";
         let mut name = given.file_stem().unwrap_or_default().to_owned();

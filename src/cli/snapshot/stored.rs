@@ -272,10 +272,8 @@ fn only<'a>(
 }
 
 pub(super) async fn list_at_server(client: &Client) -> Result<Vec<StoredBackup>, Failure> {
-    let listed = client.get(AT_SERVER, "", &[]).await;
-    listed
-        .and_then(|got| got.json())
-        .map_err(Failure::context("Error listing the backups"))
+    let listed = client.get_json(AT_SERVER, &[]).await;
+    listed.map_err(Failure::context("Error listing the backups"))
 }
 
 /// List the backups, the newest last

@@ -215,6 +215,15 @@ impl Client {
             .await
     }
 
+    /// Like [`Client::get`], but also parses the response as JSON.
+    pub async fn get_json<T: DeserializeOwned>(
+        &self,
+        endpoint: &str,
+        params: &[(&str, &str)],
+    ) -> Result<T, ClientError> {
+        self.get(endpoint, "", params).await?.json()
+    }
+
     /// Like [`Client::get`], but returns `None` for status 404.
     ///
     /// # Errors

@@ -34,6 +34,14 @@ impl Download {
         chunk.map_err(|error| innermost(&error, None))
     }
 
+    /// Writes the rest of the body to `out`. Writing blocks, which does no harm in a command.
+    pub async fn copy_to(mut self, mut out: impl io::Write) -> io::Result<()> {
+        while let Some(chunk) = self.next().await.map_err(io::Error::other)? {
+            out.write_all(&chunk)?;
+        }
+        Ok(())
+    }
+
     /// The body for a parser that blocks, and so has to run on another thread than the runtime's.
     pub fn into_reader(self) -> impl io::Read + Send {
         Blocking {
