@@ -4,10 +4,10 @@ use clap::ArgMatches;
 use quorate_agent::{Reloader, as_client, await_address, await_interfaces, report_failed_start};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{is_disk_full, raise_descriptor_limit};
-use quorate_base::telemetry::{self, Format, Level, Outputs};
+use quorate_base::telemetry::{self, Format, Outputs};
 use quorate_base::types::chain;
 use quorate_config::{
-    self as config, Config, ConfigError, ConfigErrors, LogLevel, Mode, ProofKind, Unchecked,
+    self as config, Config, ConfigError, ConfigErrors, Mode, ProofKind, Unchecked,
 };
 use quorate_directory::Directory;
 use quorate_providers::{Io, Query};
@@ -34,10 +34,7 @@ async fn load_and_run(
     telemetry::AS_CONSUL.store(as_consul, std::sync::atomic::Ordering::Relaxed);
     let settings = Unchecked::from_matches(matches).map_err(|errors| config_failure(&errors))?;
     let waiting = await_interfaces(&settings, |line| world.out.problem(format!("==> {line}")));
-    if !waiting
-        .await
-        .map_err(|error| Failure::new(format!("==> {}", chain(&error))))?
-    {
+    if !waiting.await.map_err(fatal)? {
         return Ok(1);
     }
     let loaded = settings
@@ -45,7 +42,7 @@ async fn load_and_run(
         .map_err(|errors| config_failure(&errors))?;
     let (mut config, mut warnings) = (loaded.config, loaded.warnings);
     if let Some(dir) = &config.data_dir {
-        DataDir::check(dir).map_err(|error| Failure::new(format!("==> {}", chain(&error))))?;
+        DataDir::check(dir).map_err(fatal)?;
     }
     let format = if config.log_json {
         Format::Json
@@ -53,13 +50,13 @@ async fn load_and_run(
         Format::Text
     };
     let outputs = outputs(&config, &mut warnings)?;
-    let log_level = telemetry::init(level(config.log_level), format, outputs)
+    let log_level = telemetry::init(config.log_level, format, outputs)
         .map_err(|error| Failure::new(format!("==> {error}")))?;
     raise_descriptor_limit();
     // It outlasts restarts within the process, so that those keep the pace of the calls.
     let directory = Directory::new(Io::real());
     let has_address = Box::pin(await_address(&mut config, &directory)).await;
-    if !has_address.map_err(|error| Failure::new(format!("==> {}", chain(&error))))? {
+    if !has_address.map_err(fatal)? {
         return Ok(1);
     }
     if !config.log_json {
@@ -78,7 +75,7 @@ async fn load_and_run(
                 .map(|loaded| loaded.config)
                 .map_err(|errors| in_one_line(&errors))
         }),
-        set_log_level: Box::new(move |to| log_level.set(level(to))),
+        set_log_level: Box::new(move |to| log_level.set(to)),
     };
     let mode = config.mode;
     let agent = Box::pin(quorate_agent::run(config, directory, reload));
@@ -97,7 +94,7 @@ fn outputs(config: &Config, warnings: &mut Vec<String>) -> Result<Outputs, Failu
         match Outputs::default().with_file(path, config.log_rotation) {
             Ok(with_file) => outputs = with_file,
             Err(error) if is_disk_full(&error) => warnings.push(chain(&error)),
-            Err(error) => return Err(Failure::new(format!("==> {}", chain(&error)))),
+            Err(error) => return Err(fatal(error)),
         }
     }
     if config.enable_syslog {
@@ -200,12 +197,7 @@ fn banner(config: &Config, world: &mut World) {
         .line("\n==> Log data will now stream in as it occurs:\n");
 }
 
-const fn level(level: LogLevel) -> Level {
-    match level {
-        LogLevel::Trace => Level::Trace,
-        LogLevel::Debug => Level::Debug,
-        LogLevel::Info => Level::Info,
-        LogLevel::Warn => Level::Warn,
-        LogLevel::Error => Level::Error,
-    }
+/// An error that keeps the agent from starting, in the form that Consul prints.
+fn fatal(error: impl std::error::Error) -> Failure {
+    Failure::new(format!("==> {}", chain(&error)))
 }

@@ -1,8 +1,8 @@
 //! `keyring`: lists and rotates the gossip keys of all members.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
+use quorate_base::acl::Secret;
 use quorate_http::{Client, ClientError, KeyringJson};
 use reqwest::Method;
 
@@ -59,22 +59,6 @@ pub(super) struct Keyring {
     agent: AgentOptions,
 }
 
-/// A gossip key from the command line. Its `Debug` output hides the key.
-#[derive(Clone)]
-struct Secret(String);
-
-impl From<String> for Secret {
-    fn from(text: String) -> Self {
-        Self(text)
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("hidden")
-    }
-}
-
 impl Keyring {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let changes = [
@@ -85,11 +69,11 @@ impl Keyring {
         let mut changes = changes.into_iter().filter(|(key, ..)| key.is_some());
         self.check(changes.clone().count())?;
         let client = self.agent.client(&world.env)?;
-        let done = if let Some((Some(Secret(key)), method, doing)) = changes.next() {
+        let done = if let Some((Some(key), method, doing)) = changes.next() {
             world
                 .out
                 .line(format!("==> {doing} gossip encryption key..."));
-            let body = serde_json::json!({ "Key": key }).to_string();
+            let body = serde_json::json!({ "Key": key.expose() }).to_string();
             let got = client.request(method, PATH, body.into()).await;
             got.and_then(|it| it.json_or_null()).map(|json| {
                 let messages = json.get("Messages").cloned().map(serde_json::from_value);

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use clap::builder::{StringValueParser, TypedValueParser as _};
 use quorate_api::login::{Credentials, Signer};
 use quorate_base::acl::Secret;
 use quorate_enrol::proof::{aws_credentials, read_token};
@@ -82,16 +81,12 @@ struct Aws {
     key_id: Option<String>,
 
     /// Secret of the access key
-    #[arg(long = "aws-secret-access-key", value_name = "KEY", value_parser = secret())]
+    #[arg(long = "aws-secret-access-key", value_name = "KEY")]
     key: Option<Secret>,
 
     /// Session token of the access key
-    #[arg(long = "aws-session-token", value_name = "TOKEN", value_parser = secret())]
+    #[arg(long = "aws-session-token", value_name = "TOKEN")]
     session_token: Option<Secret>,
-}
-
-fn secret() -> impl clap::builder::TypedValueParser<Value = Secret> {
-    StringValueParser::new().map(|text| Secret::from(text.as_str()))
 }
 
 /// Delete the token that `login` created

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_base::telemetry::{Facility, Rotation};
+use quorate_base::telemetry::{Facility, Level, Rotation};
 use quorate_base::tls::{self, Tls, TlsError};
 use quorate_base::types::{AutopilotConfig, Datacenter, NodeId, NodeName};
 use serde_json::{Map, Value};
@@ -154,7 +154,7 @@ with_unset! {
         /// Do not leave on SIGINT.
         pub skip_leave_on_interrupt: bool,
         /// The lowest level that is logged.
-        pub log_level: LogLevel = LogLevel::Info,
+        pub log_level: Level,
         /// Log JSON.
         pub log_json: bool,
         /// A file to write the log to. The log still goes to standard output as well.
@@ -402,21 +402,5 @@ words! {
         Strict = "strict",
         /// Unknown servers are ignored, as in Consul.
         Open = "open",
-    }
-}
-
-words! {
-    /// The lowest level that is logged.
-    LogLevel {
-        /// Everything, including packets.
-        Trace = "TRACE",
-        /// The decisions that the agent makes.
-        Debug = "DEBUG",
-        /// Normal events.
-        Info = "INFO",
-        /// Problems that may disappear by themselves.
-        Warn = "WARN",
-        /// Problems that an operator has to solve.
-        Error = "ERROR",
     }
 }

@@ -54,7 +54,7 @@ pub use acl::{AclConfig, DownPolicy};
 pub use acl_rules::AclRules;
 pub use backup::BackupConfig;
 pub(crate) use backup::Destinations;
-pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
+pub use checked::{BootstrapSafety, Config, Mode, Ports, Texts};
 pub use cloud::CloudConfig;
 pub use command::{CommandLine, command};
 pub use dns::{DnsConfig, RecursorStrategy, Soa};

@@ -13,9 +13,10 @@ use std::sync::Arc;
 
 use quorate_api::warnings::Warnings;
 use quorate_base::log::{error, info, warn};
+use quorate_base::telemetry::Level;
 use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::{Warning, WarningCode};
-use quorate_config::{AclConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
+use quorate_config::{AclConfig, Config, DnsConfig, HttpConfig, Setting};
 use quorate_enrol::{Issuer, Rules};
 use quorate_gossip::{Gossip, Keys};
 use tokio::sync::mpsc::error::TrySendError;
@@ -28,7 +29,7 @@ pub struct Reloader {
     /// Reads all configuration sources again. The error lists every problem found.
     pub load: Box<dyn Fn() -> Result<Config, String> + Send + Sync>,
     /// Sets the log level.
-    pub set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
+    pub set_log_level: Box<dyn Fn(Level) + Send + Sync>,
 }
 
 /// Maximum number of queued reload requests. It slightly exceeds the number of API connections that

@@ -53,18 +53,13 @@ pub(super) struct Lookups<'a> {
 }
 
 impl<'a> Lookups<'a> {
-    pub(super) const fn new(texts: &'a [String], io: Io, limits: Limits) -> Self {
+    pub(super) fn new(texts: &'a [String], limits: Limits, omits_ports: bool) -> Self {
         Self {
             texts,
-            io,
+            io: Io::real(),
             limits,
-            omits_ports: false,
+            omits_ports,
         }
-    }
-
-    pub(super) const fn without_ports(mut self, omits_ports: bool) -> Self {
-        self.omits_ports = omits_ports;
-        self
     }
 
     /// Starts all lookups. `on_result` gets each result as soon as it is available.

@@ -20,7 +20,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 use quorate_config::{JoinSource, parse_duration};
-use quorate_providers::{Io, Limits, QueryError};
+use quorate_providers::{Limits, QueryError};
 
 use self::lookups::{Lookups, Outcome};
 use super::{DONE, FAILED, Failure, NOTHING, PARTIAL, World};
@@ -176,8 +176,7 @@ impl Discover {
         if let Some(("addrs", words)) = self.words.split_first().map(|(w, ws)| (w.as_str(), ws)) {
             self.check_addrs_options()?;
             let texts = [words.join(" ")];
-            let lookups =
-                Lookups::new(&texts, Io::real(), limits).without_ports(self.output.no_ports);
+            let lookups = Lookups::new(&texts, limits, self.output.no_ports);
             return addrs::run(lookups, self.output.quiet, self.at_least, world).await;
         }
         self.refuse_late_options()?;
@@ -191,7 +190,7 @@ impl Discover {
         if self.conformance {
             return plugins::check(&texts, &limits, world).await;
         }
-        let lookups = Lookups::new(&texts, Io::real(), limits).without_ports(self.output.no_ports);
+        let lookups = Lookups::new(&texts, limits, self.output.no_ports);
         let count = if self.output.json {
             json::print(lookups, self.output.explain, world).await
         } else {
@@ -284,7 +283,7 @@ pub(super) async fn expand(entries: &[String], world: &mut World) -> Vec<String>
     if texts.is_empty() {
         return addresses;
     }
-    let lookups = Lookups::new(&texts, Io::real(), Limits::default());
+    let lookups = Lookups::new(&texts, Limits::default(), false);
     let lookup = lookups.run(|finished| {
         lookups.print_problems(&finished, world);
         addresses.extend(finished.addresses());

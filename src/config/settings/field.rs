@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use quorate_base::acl::{DefaultPolicy, Secret};
-use quorate_base::telemetry::Facility;
+use quorate_base::telemetry::{Facility, Level};
 use quorate_base::tls::MinVersion;
 use quorate_base::types::duration::format_short;
 use quorate_base::types::{Datacenter, NodeId, NodeName};
@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 use super::Kind;
 use super::reader::{COUNT_MAX, Reader, duration};
 use crate::{
-    ApiAddress, BootstrapSafety, DownPolicy, GossipKey, LogLevel, Mode, RecursorStrategy,
-    ScriptChecks, Texts, mask,
+    ApiAddress, BootstrapSafety, DownPolicy, GossipKey, Mode, RecursorStrategy, ScriptChecks,
+    Texts, mask,
 };
 
 /// Implemented by the type of every `Config` field that stores a setting.
@@ -52,7 +52,8 @@ fields! {
     Duration => Duration, |it| format_short(*it);
     String, PathBuf, IpAddr, SocketAddr, NodeName, Datacenter => Text, |it| it;
     NodeId, IpNet, ApiAddress => Text, |it| it.to_string();
-    BootstrapSafety, LogLevel, RecursorStrategy, Facility, MinVersion => Text, |it| it.as_str();
+    BootstrapSafety, RecursorStrategy, Facility, MinVersion => Text, |it| it.as_str();
+    Level => Text, |level| level.as_str().to_uppercase();
     DefaultPolicy, DownPolicy => Text, |it| it.as_str();
     GossipKey, Secret => Text, |_| mask::HIDDEN;
     Texts => List, |it| it.iter().map(mask::query).collect::<Vec<_>>();

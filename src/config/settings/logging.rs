@@ -1,11 +1,11 @@
 //! Settings of the log.
 
-use quorate_base::telemetry::Facility;
+use quorate_base::telemetry::{Facility, Level};
 use serde_json::{Value, json};
 
 use super::needs::{LOG_FILE, SYSLOG};
 use super::reader::{COUNT_MAX, Reader};
-use crate::{Config, LogLevel};
+use crate::Config;
 
 /// Upper bound for the `log_rotate_bytes` setting: 16 TiB. No disk for logs will hold that much.
 const ROTATE_BYTES_MAX: i64 = 1 << 44;
@@ -43,10 +43,9 @@ settings! {
 }
 
 /// Consul also accepts `ERR` for `ERROR`.
-fn level(word: &str) -> Result<LogLevel, &'static str> {
-    LogLevel::from_word(word)
-        .or_else(|| word.eq_ignore_ascii_case("err").then_some(LogLevel::Error))
-        .ok_or("is not a log level; valid log levels are: [TRACE DEBUG INFO WARN ERROR]")
+fn level(word: &str) -> Result<Level, &'static str> {
+    const INVALID: &str = "is not a log level; valid log levels are: [TRACE DEBUG INFO WARN ERROR]";
+    word.parse().or(Err(INVALID))
 }
 
 /// Reads `log_rotate_max_files`, the number of old log files to keep. As in Consul, 0 keeps all of

@@ -1,5 +1,6 @@
 //! Where settings come from, in which order, and how they are merged.
 
+use quorate_base::telemetry::Level;
 use serde_json::Value;
 
 use super::{Files, config, load};
@@ -142,7 +143,7 @@ fn dev_mode_changes_defaults_only() {
     assert!(dev.founds_alone() && dev.dev && dev.data_dir.is_none());
     assert_eq!(dev.bind_addr.to_string(), "127.0.0.1");
     assert_eq!(dev.advertise_addr.to_string(), "127.0.0.1");
-    assert_eq!((dev.raft_multiplier, dev.log_level.as_str()), (1, "DEBUG"));
+    assert_eq!((dev.raft_multiplier, dev.log_level), (1, Level::Debug));
     let given = load(&["--dev", "--bind=10.0.0.9", "--server=false"])
         .unwrap()
         .config;
@@ -181,14 +182,14 @@ fn last_scalar_wins_in_the_order_files_then_flags_then_hcl() {
     let shown = |words: &[&str]| {
         let config = config(words);
         let names = (config.node_name.to_string(), config.datacenter.to_string());
-        (names.0, names.1, config.log_level.as_str())
+        (names.0, names.1, config.log_level)
     };
     let owned = |a: &str, b: &str, level| (a.to_owned(), b.to_owned(), level);
-    assert_eq!(shown(&[&a, &b]), owned("a", "b", "ERROR"));
-    assert_eq!(shown(&[&b, &a]), owned("a", "a", "WARN"));
+    assert_eq!(shown(&[&a, &b]), owned("a", "b", Level::Error));
+    assert_eq!(shown(&[&b, &a]), owned("a", "a", Level::Warn));
     assert_eq!(
         shown(&["--node=flag", &a, &b, &c, "--hcl=log_level = \"debug\""]),
-        owned("flag", "b", "DEBUG")
+        owned("flag", "b", Level::Debug)
     );
     assert_eq!(
         shown(&["--node=x", "--node=y", "--hcl=node_name = \"z\""]).0,
