@@ -4,47 +4,30 @@ use std::time::Duration;
 
 use quorate_base::acl::{AgentTokens, DefaultPolicy, Secret};
 
-/// The block `acl`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
-pub struct AclConfig {
-    pub enabled: bool,
-    pub default: DefaultPolicy,
-    /// Whether the operator chose the policy, by naming one or by switching ACLs off.
-    pub is_stated: bool,
-    pub down_policy: DownPolicy,
-    pub token_ttl: Duration,
-    pub policy_ttl: Duration,
-    pub role_ttl: Duration,
-    /// `acl.enable_key_list_policy`.
-    pub guards_key_lists: bool,
-    /// `acl.enable_token_persistence`.
-    pub persists_tokens: Option<bool>,
-    /// `primary_datacenter`, in lower case.
-    pub primary: Option<String>,
-    /// `acl.enable_token_replication`.
-    pub replicates_tokens: bool,
-    pub initial_management: Option<Secret>,
-    pub tokens: AgentTokens,
-}
+use super::macros::with_unset;
 
-impl Default for AclConfig {
-    fn default() -> Self {
-        Self {
-            enabled: false,
-            default: DefaultPolicy::Allow,
-            is_stated: false,
-            down_policy: DownPolicy::ExtendCache,
-            token_ttl: Duration::from_secs(30),
-            policy_ttl: Duration::from_secs(30),
-            role_ttl: Duration::ZERO,
-            guards_key_lists: false,
-            persists_tokens: None,
-            primary: None,
-            replicates_tokens: false,
-            initial_management: None,
-            tokens: AgentTokens::default(),
-        }
+with_unset! {
+    /// The block `acl`.
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct AclConfig {
+        pub enabled: bool,
+        pub default: DefaultPolicy = DefaultPolicy::Allow,
+        /// Whether the operator chose the policy, by naming one or by switching ACLs off.
+        pub is_stated: bool,
+        pub down_policy: DownPolicy = DownPolicy::ExtendCache,
+        pub token_ttl: Duration,
+        pub policy_ttl: Duration,
+        pub role_ttl: Duration,
+        /// `acl.enable_key_list_policy`.
+        pub guards_key_lists: bool,
+        /// `acl.enable_token_persistence`.
+        pub persists_tokens: Option<bool>,
+        /// `primary_datacenter`, in lower case.
+        pub primary: Option<String>,
+        /// `acl.enable_token_replication`.
+        pub replicates_tokens: bool,
+        pub initial_management: Option<Secret>,
+        pub tokens: AgentTokens,
     }
 }
 

@@ -172,7 +172,7 @@ with_unset! {
         pub gossip_lan: GossipLan,
         pub wan: WanConfig,
         pub enrolment: EnrolmentConfig,
-        pub acl: AclConfig,
+        pub acl: AclConfig = AclConfig::unset()?,
         pub secret: SecretConfig,
         pub rates: RateConfig,
         pub audit: AuditConfig,

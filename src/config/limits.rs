@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use quorate_base::telemetry::{AuditSink, Rotation};
 
+use super::macros::words;
+
 /// `limits.rpc_rate` and `limits.request_limits`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RateConfig {
@@ -29,24 +31,13 @@ impl Default for RateConfig {
     }
 }
 
-/// What a server does with a request beyond `limits.request_limits`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RateMode {
-    Disabled,
-    /// Counts it, and answers it.
-    Permissive,
-    Enforcing,
-}
-
-impl RateMode {
-    pub(super) const ALL: [Self; 3] = [Self::Disabled, Self::Permissive, Self::Enforcing];
-
-    pub(super) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Disabled => "disabled",
-            Self::Permissive => "permissive",
-            Self::Enforcing => "enforcing",
-        }
+words! {
+    /// What a server does with a request beyond `limits.request_limits`.
+    RateMode {
+        Disabled = "disabled",
+        /// Counts it, and answers it.
+        Permissive = "permissive",
+        Enforcing = "enforcing",
     }
 }
 

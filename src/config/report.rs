@@ -22,6 +22,17 @@ impl Report {
         self.errors.push(error);
     }
 
+    /// Reports the conflicts that exist. A row says whether it does, what is wrong, and what to do.
+    pub(super) fn conflicts<T: Into<String>>(
+        &mut self,
+        rows: impl IntoIterator<Item = (bool, T, T)>,
+    ) {
+        for (_, text, hint) in rows.into_iter().filter(|(is_wrong, ..)| *is_wrong) {
+            let (text, from) = (text.into(), hint.into());
+            self.error(ConfigError::Conflict { text, from });
+        }
+    }
+
     /// Removes errors that an earlier error may have caused. For example, a setting can seem
     /// missing only because its file was unreadable or its name was misspelt.
     ///

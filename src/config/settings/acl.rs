@@ -105,14 +105,10 @@ pub(super) fn check(it: &mut Reader<'_>) {
         it.report
             .warn("acl.default_policy = \"deny\" switches ACLs on; set acl.enabled to say so");
     }
-    let is_given = |key| {
-        let value = it.merged.find(key);
-        value.is_some_and(|value| it.merged.place(value) != "default")
-    };
     it.config.acl.is_stated = if it.config.acl.enabled {
-        is_given("acl.default_policy") && it.merged.text("acl.default_policy").is_some()
+        it.merged.is_stated("acl.default_policy") && it.merged.text("acl.default_policy").is_some()
     } else {
-        is_given("acl.enabled") || is_given("acl.default_policy")
+        it.merged.is_stated("acl.enabled") || it.merged.is_stated("acl.default_policy")
     };
     let config = &it.config;
     let is_server = config.mode == Mode::Server && !config.dev;

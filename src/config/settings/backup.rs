@@ -139,11 +139,7 @@ fn read_block(it: &mut Reader<'_>, block: Value) -> Result<Vec<Location>, Box<dy
         return Err("it names no destination, such as backup_destinations.aws_storage".into());
     }
     let merged = it.merged;
-    let is_default = |key| {
-        merged
-            .find(key)
-            .is_none_or(|it| merged.place(it) == "default")
-    };
+    let is_default = |key| !merged.is_stated(key);
     for mut schedule in schedule {
         let (backup, every) = (&mut it.config.backup, schedule.duration("interval")?);
         let every = every.filter(|it| *it >= INTERVAL_MIN && is_default("backup.interval"));
@@ -269,8 +265,5 @@ pub(super) fn check(it: &mut Reader<'_>) {
             "use -server and a data directory, or `quorate snapshot restore`",
         ),
     ];
-    for (_, text, hint) in conflicts.into_iter().filter(|(is_wrong, ..)| *is_wrong) {
-        let (text, from) = (text.to_owned(), hint.to_owned());
-        it.report.error(ConfigError::Conflict { text, from });
-    }
+    it.report.conflicts(conflicts);
 }

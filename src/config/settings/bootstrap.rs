@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::reader::Reader;
 use crate::merged::plain_text;
-use crate::{BootstrapSafety, ConfigError, Mode};
+use crate::{BootstrapSafety, Mode};
 
 /// The URL of Consul's advice about how many servers to run. It is included in warnings about the
 /// cluster size.
@@ -112,11 +112,7 @@ fn check_conflicts(it: &mut Reader<'_>, is_server: bool, bootstrap: bool, number
             format!("{expect}, {alone}; remove bootstrap"),
         ),
     ];
-    for (is_wrong, text, from) in rows {
-        if is_wrong {
-            it.report.error(ConfigError::Conflict { text, from });
-        }
-    }
+    it.report.conflicts(rows);
 }
 
 /// Describes a setting's value and where it was set, for use in an error message. For example:

@@ -18,7 +18,7 @@ use crate::enrolment::{
     Authorization, CERTIFICATE_TTL_MAX, CaDigests, JoinRule, Platform, ProofKind,
     is_platform_audience,
 };
-use crate::{ConfigError, Mode, mask};
+use crate::{Mode, mask};
 
 /// The shortest life of a node certificate. A client looks at its certificate once a second.
 const CERTIFICATE_TTL_MIN: Duration = Duration::from_secs(4);
@@ -122,22 +122,6 @@ settings! {
     /// JWT must meet) and allow_reuse (accept a JWT more than once).
     "auto_config.authorization" => enrolment.auto_config.authorization = authorization, reloaded, nested,
         needs(&[SERVER, SERVER_CERTIFICATE]);
-}
-
-impl Field for Platform {
-    const KIND: Kind = Kind::Text;
-
-    fn show(&self) -> Value {
-        self.as_str().into()
-    }
-}
-
-impl Field for JoinTokenText {
-    const KIND: Kind = Kind::Text;
-
-    fn show(&self) -> Value {
-        mask::HIDDEN.into()
-    }
 }
 
 impl Field for CaDigests {
@@ -291,10 +275,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
              own, set verify_incoming in tls.defaults or tls.internal_rpc",
         ),
     ];
-    for (_, text, hint) in conflicts.into_iter().filter(|(is_wrong, ..)| *is_wrong) {
-        let (text, from) = (text.to_owned(), hint.to_owned());
-        it.report.error(ConfigError::Conflict { text, from });
-    }
+    it.report.conflicts(conflicts);
 }
 
 /// Turns off Consul's settings where they cannot work. Earlier versions started with them, so they

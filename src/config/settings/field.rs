@@ -9,16 +9,17 @@ use std::time::Duration;
 use ipnet::IpNet;
 use quorate_base::acl::{DefaultPolicy, Secret};
 use quorate_base::telemetry::{Facility, Level};
-use quorate_base::tls::MinVersion;
+use quorate_base::tls::{ClusterSecret, MinVersion};
 use quorate_base::types::duration::format_short;
-use quorate_base::types::{Datacenter, NodeId, NodeName};
+use quorate_base::types::{Datacenter, JoinTokenText, NodeId, NodeName};
 use serde_json::{Value, json};
 
 use super::Kind;
 use super::reader::{COUNT_MAX, Reader, duration};
+use crate::limits::Rate;
 use crate::{
-    ApiAddress, BootstrapSafety, DownPolicy, GossipKey, Mode, RecursorStrategy, ScriptChecks,
-    Texts, mask,
+    ApiAddress, BootstrapSafety, DownPolicy, GossipKey, Mode, Platform, RateMode, RecursorStrategy,
+    ScriptChecks, Texts, mask,
 };
 
 /// Implemented by the type of every `Config` field that stores a setting.
@@ -51,11 +52,11 @@ fields! {
     u8, u16, u32, u64, usize => Integer, |it| it;
     Duration => Duration, |it| format_short(*it);
     String, PathBuf, IpAddr, SocketAddr, NodeName, Datacenter => Text, |it| it;
-    NodeId, IpNet, ApiAddress => Text, |it| it.to_string();
+    NodeId, IpNet, ApiAddress, Rate => Text, |it| it.to_string();
     BootstrapSafety, RecursorStrategy, Facility, MinVersion => Text, |it| it.as_str();
     Level => Text, |level| level.as_str().to_uppercase();
-    DefaultPolicy, DownPolicy => Text, |it| it.as_str();
-    GossipKey, Secret => Text, |_| mask::HIDDEN;
+    DefaultPolicy, DownPolicy, Platform, RateMode => Text, |it| it.as_str();
+    GossipKey, Secret, JoinTokenText, ClusterSecret => Text, |_| mask::HIDDEN;
     Texts => List, |it| it.iter().map(mask::query).collect::<Vec<_>>();
     // A `Value` holds the definition of a service, check or watch. Show only its name, id or type,
     // because the other fields may contain tokens and passwords.

@@ -42,22 +42,6 @@ settings! {
     "audit.sink" => audit.sink = sink, nested, needs(&[SERVER, AUDIT]);
 }
 
-impl Field for Rate {
-    const KIND: Kind = Kind::Text;
-
-    fn show(&self) -> Value {
-        self.to_string().into()
-    }
-}
-
-impl Field for RateMode {
-    const KIND: Kind = Kind::Text;
-
-    fn show(&self) -> Value {
-        self.as_str().into()
-    }
-}
-
 impl Field for AuditSink {
     const KIND: Kind = Kind::Map;
 
@@ -81,9 +65,7 @@ fn rate(it: &mut Reader<'_>) -> Option<Rate> {
 }
 
 fn mode(word: &str) -> Result<RateMode, &'static str> {
-    let mut all = RateMode::ALL.into_iter();
-    all.find(|it| it.as_str().eq_ignore_ascii_case(word))
-        .ok_or("is not disabled, permissive or enforcing")
+    RateMode::from_word(word).ok_or("is not disabled, permissive or enforcing")
 }
 
 fn is_audited(it: &mut Reader<'_>) -> Option<bool> {

@@ -8,7 +8,7 @@ use super::Kind;
 use super::field::{Field, Plain as _};
 use super::reader::Reader;
 use crate::secret::SecretCommand;
-use crate::{ConfigError, Mode, mask};
+use crate::{Mode, mask};
 
 settings! {
     /// On servers: the file from `quorate secure-join init`. It turns on mutual TLS, gossip
@@ -23,14 +23,6 @@ settings! {
     /// Instead of secret_file: the text of that file.
     "secure_join.secret" => secret.content = |it| it.parse(|text| ClusterSecret::parse(text.as_bytes())),
         secret, never_empty, reloaded;
-}
-
-impl Field for ClusterSecret {
-    const KIND: Kind = Kind::Text;
-
-    fn show(&self) -> Value {
-        mask::HIDDEN.into()
-    }
 }
 
 impl Field for SecretCommand {
@@ -51,11 +43,6 @@ pub(super) fn check(it: &mut Reader<'_>) {
     if !config.secret.is_set() {
         return;
     }
-    let is_given = |key| {
-        merged
-            .find(key)
-            .is_some_and(|it| merged.place(it) != "default")
-    };
     let rpc = &mut config.tls.internal_rpc;
     let switches = [
         &mut rpc.verify_incoming,
@@ -63,16 +50,16 @@ pub(super) fn check(it: &mut Reader<'_>) {
         &mut rpc.verify_server_hostname,
     ];
     let was = switches.map(|switch| switch.replace(true));
-    if !is_given("acl.enabled") {
+    if !merged.is_stated("acl.enabled") {
         config.acl.enabled = true;
     }
-    if !is_given("acl.default_policy") {
+    if !merged.is_stated("acl.default_policy") {
         config.acl.default = DefaultPolicy::Deny;
     }
-    if !is_given("acl.enable_token_replication") {
+    if !merged.is_stated("acl.enable_token_replication") {
         config.acl.replicates_tokens = true;
     }
-    if !is_given("secure_join.allow_tokens") {
+    if !merged.is_stated("secure_join.allow_tokens") {
         config.enrolment.secure_join.allow_tokens = config.mode == Mode::Server;
     }
     let conflicts = [
@@ -92,10 +79,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
             "remove its verify settings",
         ),
     ];
-    for (_, text, hint) in conflicts.into_iter().filter(|(is_wrong, ..)| *is_wrong) {
-        let (text, from) = (text.to_owned(), hint.to_owned());
-        it.report.error(ConfigError::Conflict { text, from });
-    }
+    it.report.conflicts(conflicts);
     warn_of_overrides(it);
 }
 
