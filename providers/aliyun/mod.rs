@@ -17,8 +17,7 @@ mod tests;
 use crate::common::machine::{Account, Cloud, group};
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, Call, Definition, Key, Lookup, Pages, ResolveError, Rest,
-    Seen,
+    ADDRESS_KEYS, About, AddressKind, Call, Definition, Key, Lookup, ResolveError, Rest, Seen,
 };
 use sign::client;
 
@@ -100,18 +99,13 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 async fn read_pages(first: &Call<'_>, tag: [&str; 2], seen: &mut Seen) -> Result<(), ResolveError> {
-    let mut pages = Pages::new(first.rest(), OPERATION);
-    let mut page: reply::Page = first.json().await?;
-    loop {
+    let add = |page: reply::Page| {
         let instances = page.instances.instance.into_iter();
         seen.instances
             .extend(instances.map(|one| one.instance(tag)));
-        let Some(next) = page.next_token.filter(|next| !next.is_empty()) else {
-            return Ok(());
-        };
-        pages.turn(&next)?;
-        page = first.clone().query("NextToken", &next).json().await?;
-    }
+        page.next_token.filter(|next| !next.is_empty())
+    };
+    first.each_page("NextToken", add).await
 }
 
 fn list<'r>(rest: &'r Rest<'_>, region: &str, [key, value]: [&str; 2]) -> Call<'r> {

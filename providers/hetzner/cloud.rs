@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::keys::{STATES, Wanted};
-use crate::{Address, Instance, Kind, Lookup, Pages, ResolveError, Rest, Seen};
+use crate::{Address, Instance, Kind, Lookup, ResolveError, Rest, Seen};
 
 const ENDPOINT: &str = "https://api.hetzner.cloud";
 
@@ -93,23 +93,17 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     let rest = rest.with_bearer(&token);
     let named = named_network(&rest).await?;
     let wanted = Wanted::from_query(lookup.query);
-    let mut pages = Pages::new(&rest, SERVERS);
     let mut call = rest.get(SERVERS, "v1/servers").query("per_page", PAGE);
     if let Some(selector) = lookup.query.value("label_selector") {
         call = call.query("label_selector", selector);
     }
-    loop {
-        let page: Page = call.json().await?;
+    let add = |page: Page| {
         let servers = page.servers.into_iter();
         seen.instances
             .extend(servers.map(|server| server.instance(wanted, named.as_ref())));
-        let Some(next) = page.meta.pagination.next_page else {
-            return Ok(());
-        };
-        let next = next.to_string();
-        pages.turn(&next)?;
-        call = call.only_query("page", &next);
-    }
+        page.meta.pagination.next_page.map(|next| next.to_string())
+    };
+    call.each_page("page", add).await
 }
 
 /// Fetches the network that the query names with `network=`. Its id is needed, because the API's

@@ -57,14 +57,14 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let call = rest
         .get(LINODES, "v4/linode/instances")
         .header("x-filter", &filter);
-    let linodes: Vec<reply::Linode> = all(LINODES, call).await?;
+    let linodes: Vec<reply::Linode> = all(call).await?;
     let mut instances: Vec<Instance> = linodes
         .into_iter()
         .map(|linode| linode.instance(lookup.query))
         .collect();
     let query = lookup.query;
     if instances.iter().any(|linode| needs_vpc(query, linode)) {
-        match all::<reply::VpcAddress>(VPC, rest.get(VPC, "v4/vpcs/ips")).await {
+        match all::<reply::VpcAddress>(rest.get(VPC, "v4/vpcs/ips")).await {
             Ok(addresses) => instances
                 .iter_mut()
                 .for_each(|linode| reply::add_vpc(query, linode, &addresses)),
@@ -103,21 +103,12 @@ async fn with_vpc(rest: &Rest<'_>, mut linode: Instance) -> Result<Instance, Res
 }
 
 /// All entries of a list.
-async fn all<T: DeserializeOwned>(
-    operation: &'static str,
-    call: Call<'_>,
-) -> Result<Vec<T>, ResolveError> {
-    let mut pages = Pages::new(call.rest(), operation);
-    let call = call.query("page_size", PAGE);
-    let mut page: reply::Page<T> = call.json().await?;
-    let mut instances = Vec::new();
-    loop {
-        instances.append(&mut page.data);
-        if page.number >= page.pages {
-            return Ok(instances);
-        }
-        let next = (page.number + 1).to_string();
-        pages.turn(&next)?;
-        page = call.clone().query("page", &next).json().await?;
-    }
+async fn all<T: DeserializeOwned>(call: Call<'_>) -> Result<Vec<T>, ResolveError> {
+    let mut entries = Vec::new();
+    let add = |page: reply::Page<T>| {
+        entries.extend(page.data);
+        (page.number < page.pages).then(|| (page.number + 1).to_string())
+    };
+    call.query("page_size", PAGE).each_page("page", add).await?;
+    Ok(entries)
 }

@@ -19,8 +19,7 @@ use std::time::Duration;
 use crate::common::machine::group;
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, Definition, Key, Lookup, Pace, Pages, ResolveError, Rest,
-    Seen,
+    ADDRESS_KEYS, About, AddressKind, Definition, Key, Lookup, Pace, ResolveError, Rest, Seen,
 };
 
 const NAME: &str = "os";
@@ -61,10 +60,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = login::compute(lookup).await?;
     let members = members(&rest).await?;
     let pair = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
-    let mut pages = Pages::new(&rest, OPERATION);
     let first = rest.get(OPERATION, "servers/detail").query("limit", PAGE);
-    let mut page: reply::Page = first.json().await?;
-    loop {
+    let add = |page: reply::Page| {
         // Paginate by the last server's id, because the next-page link may have an unreachable
         // scheme or host.
         let next = page.next();
@@ -72,10 +69,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         seen.instances.extend(
             instances.map(|server| group::restrict(members.as_deref(), server.instance(pair))),
         );
-        let Some(next) = next else { return Ok(()) };
-        pages.turn(&next)?;
-        page = first.clone().query("marker", &next).json().await?;
-    }
+        next
+    };
+    first.each_page("marker", add).await
 }
 
 /// Resolves the option `group_of=<server id>` to the ids of all servers in that server's group.

@@ -18,8 +18,8 @@ use std::collections::BTreeSet;
 use crate::common::machine::{self, Cloud};
 use crate::common::options;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, Call, Definition, Key, Kind, Lookup, Pages, ResolveError,
-    Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, Call, Definition, Key, Kind, Lookup, ResolveError, Rest,
+    Seen, escape,
 };
 
 const NAME: &str = "scaleway";
@@ -148,7 +148,7 @@ async fn servers(rest: &Rest<'_>, zone: &str) -> Result<Vec<reply::Server>, Reso
             call = call.query(name, &value);
         }
     }
-    all(rest, SERVERS, call, |page: reply::Servers| page.servers).await
+    all(call, |page: reply::Servers| page.servers).await
 }
 
 /// The addresses of all interfaces in private networks.
@@ -158,29 +158,22 @@ async fn private(rest: &Rest<'_>, region: &str) -> Result<Vec<reply::Ip>, Resolv
         .get(ADDRESSES, &path)
         .query("page_size", &PAGE.to_string())
         .query("resource_type", "instance_private_nic");
-    all(rest, ADDRESSES, call, |page: reply::Ips| page.ips).await
+    all(call, |page: reply::Ips| page.ips).await
 }
 
 /// Fetches every page of a list. Stops at the first page that is not full.
 async fn all<P: serde::de::DeserializeOwned, T>(
-    rest: &Rest<'_>,
-    operation: &'static str,
     call: Call<'_>,
     entries: fn(P) -> Vec<T>,
 ) -> Result<Vec<T>, ResolveError> {
-    let mut pages = Pages::new(rest, operation);
-    let mut page = entries(call.json().await?);
-    let mut instances = Vec::new();
-    let mut number = 1;
-    loop {
-        let is_last = page.len() < PAGE;
-        instances.append(&mut page);
-        if is_last {
-            return Ok(instances);
-        }
+    let (mut all, mut number) = (Vec::new(), 1);
+    let add = |page: P| {
+        let page = entries(page);
+        let is_full = page.len() >= PAGE;
+        all.extend(page);
         number += 1;
-        let next = number.to_string();
-        pages.turn(&next)?;
-        page = entries(call.clone().query("page", &next).json().await?);
-    }
+        is_full.then(|| number.to_string())
+    };
+    call.each_page("page", add).await?;
+    Ok(all)
 }

@@ -11,7 +11,7 @@ mod tests;
 
 use crate::common::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Instance, Key, Kind, Lookup, Pages,
+    ADDRESS_KEYS, About, AddressKind, Definition, HTTP_KEYS, Instance, Key, Kind, Lookup,
     ResolveError, Rest, Seen, escape,
 };
 
@@ -77,24 +77,18 @@ async fn list(
     instances: &mut Vec<Instance>,
 ) -> Result<(), ResolveError> {
     let wanted = ["tag", "region"].map(|key| rest.lookup().query.value(key));
-    let mut pages = Pages::new(rest, operation);
     let mut first = rest.get(operation, path).query("per_page", PAGE);
     for (name, value) in ["tag", "region"].into_iter().zip(wanted) {
         if let Some(value) = value {
             first = first.query(name, value);
         }
     }
-    let mut page: reply::Page = first.json().await?;
-    loop {
+    let add = |page: reply::Page| {
         let machines = page.instances.into_iter();
         instances.extend(machines.map(|one| one.instance(operation, wanted)));
-        let next = page.meta.links.next;
-        if next.is_empty() {
-            return Ok(());
-        }
-        pages.turn(&next)?;
-        page = first.clone().query("cursor", &next).json().await?;
-    }
+        Some(page.meta.links.next).filter(|next| !next.is_empty())
+    };
+    first.each_page("cursor", add).await
 }
 
 /// Fetches the private addresses of a bare metal server, which its list omits.

@@ -67,6 +67,25 @@ impl<'r> Pages<'r> {
 type Split<P, T> = fn(P) -> (Vec<T>, Option<String>);
 
 impl Call<'_> {
+    /// Passes every page of a list to `each`, which returns the cursor of the next page if there is
+    /// one. The cursor is sent as the query parameter `name`.
+    pub(crate) async fn each_page<P: DeserializeOwned>(
+        &self,
+        name: &str,
+        mut each: impl FnMut(P) -> Option<String>,
+    ) -> Result<(), ResolveError> {
+        let mut pages = Pages::new(self.rest, self.operation);
+        let mut call = self.clone();
+        loop {
+            let page = call.json().await?;
+            let Some(cursor) = each(page) else {
+                return Ok(());
+            };
+            pages.turn(&cursor)?;
+            call = self.clone().query(name, &cursor);
+        }
+    }
+
     /// Fetches every page of a list by following its "next" links, and returns all entries. `split`
     /// extracts the entries and the link from a page. The first request's query parameters are
     /// repeated for every page.
