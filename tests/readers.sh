@@ -2,7 +2,7 @@
 # Runs consul-template, Prometheus and HAProxy against three servers. Each has to find an instance of a service, and then follow
 # a change: a second instance appears, and the check of the first one fails.
 #
-# tests/readers.sh PATH-TO-QUORATE [deny]. With `deny`, ACLs deny by default, and each program has a token with its policy from
+# tests/readers.sh PATH-TO-QUORATE [deny]. With `deny`, ACLs deny by default, and each program has a token with its template from
 # programs.md. Everything runs in namespaces of its own: the network has only loopback, and no process outlives the script.
 #
 # The programs have to be on the PATH: haproxy from Debian, consul-template from HashiCorp, and prometheus from conda-forge or its
@@ -19,7 +19,6 @@ if [[ -z "${QUORATE_PROGRAMS_INSIDE:-}" ]]; then
 fi
 
 ip link set lo up
-page=$(realpath "$(dirname "$0")/../docs/programs.md")
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
@@ -42,8 +41,6 @@ token_with() {
     [[ -z "$root" ]] || put "$root" 1 acl/policy "{\"Name\": \"$1\", \"Rules\": \"${2//\"/\\\"}\"}"
     token "\"Policies\": [{\"Name\": \"$1\"}]"
 }
-
-policy_of() { sed -n "/^# $1-policy.hcl/,/^\`/p" "$page" | sed '1d;$d' | tr '\n' ' '; }
 
 # expect TEXT FUNCTION: waits until the function prints the text.
 expect() {
@@ -80,8 +77,8 @@ expect 3 healthy_servers
 finds_web='service "web" { policy = "read" } node_prefix "s" { policy = "read" }'
 of_web=$(token_with web 'service "web" { policy = "write" }')
 of_operator=$(token_with operator 'key "app/colour" { policy = "write" }')
-of_template=$(token_with template "$(policy_of consul-template)")
-of_prometheus=$(token_with prometheus "$(policy_of prometheus)")
+of_template=$(token '"TemplatedPolicies": [{"TemplateName": "builtin/consul-template", "TemplateVariables": {"Name": "app"}}]')
+of_prometheus=$(token '"TemplatedPolicies": [{"TemplateName": "builtin/prometheus"}]')
 if [[ -n "$root" ]]; then
     for n in 1 2 3; do
         of_agent=$(token "\"NodeIdentities\": [{\"NodeName\": \"s$n\", \"Datacenter\": \"dc1\"}]")
