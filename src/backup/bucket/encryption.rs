@@ -27,6 +27,8 @@ pub const MAGIC: &[u8] = b"QRBACKUP1\n";
 pub(super) const HEADER_BYTES_MAX: u64 = 1_024;
 const SEGMENT_BYTES: usize = 64 << 10;
 const TAG_BYTES: usize = 16;
+/// Bounds the work for one record. A secret file has fewer than half as many keys.
+const SIGNATURES_MAX: usize = 64;
 
 type Cipher = StreamBE32<Aes256Gcm>;
 
@@ -99,16 +101,26 @@ impl Keys {
         HEXLOWER.encode(&derive(&self.first, digest, "fingerprint"))
     }
 
-    /// Authenticates a record.
+    /// Signs a record with every secret, so that a server that has missed a rotation can verify it too.
     pub(super) fn sign(&self, record: &[u8]) -> String {
-        HEXLOWER.encode(hmac::sign(&signing_key(&self.first), record).as_ref())
+        let sign = |secret| HEXLOWER.encode(hmac::sign(&signing_key(secret), record).as_ref());
+        self.all().map(sign).collect::<Vec<_>>().join(",")
     }
 
     /// Whether one of these secrets has signed `record`.
-    pub(super) fn verify(&self, record: &[u8], signature: &str) -> bool {
-        let signature = HEXLOWER.decode(signature.as_bytes()).unwrap_or_default();
-        let mut all = std::iter::once(&self.first).chain(&self.others);
-        all.any(|secret| hmac::verify(&signing_key(secret), record, &signature).is_ok())
+    pub(super) fn verify(&self, record: &[u8], signatures: &str) -> bool {
+        let is_valid = |signature: &str| {
+            let signature = HEXLOWER.decode(signature.as_bytes()).unwrap_or_default();
+            self.all()
+                .any(|secret| hmac::verify(&signing_key(secret), record, &signature).is_ok())
+        };
+        signatures.split(',').take(SIGNATURES_MAX).any(is_valid)
+    }
+
+    fn all(&self) -> impl Iterator<Item = &[u8]> {
+        std::iter::once(&self.first)
+            .chain(&self.others)
+            .map(Vec::as_slice)
     }
 
     /// A header for a new backup.
@@ -144,9 +156,8 @@ impl Keys {
         Key::new(&bytes).ok()
     }
 
-    fn secret_of(&self, header: &Header) -> Option<&Vec<u8>> {
-        let mut all = std::iter::once(&self.first).chain(&self.others);
-        all.find(|it| key_id(it) == header.key_id)
+    fn secret_of(&self, header: &Header) -> Option<&[u8]> {
+        self.all().find(|secret| key_id(secret) == header.key_id)
     }
 
     /// Writes a backup of what `fill` writes.

@@ -12,7 +12,7 @@ use quorate_providers::internal::{FakeDns, Http, HttpError, Request};
 use quorate_providers::{BoxFuture, Environment, Reply};
 
 use super::*;
-use crate::{Manifest, Server, SuccessorRecord};
+use crate::{Backup, Manifest, Phase, Position, Server, SuccessorRecord};
 
 const CLUSTER: ClusterId = ClusterId::new(1);
 /// The size of a segment, and of one with its tag.
@@ -317,6 +317,36 @@ async fn signature_of_a_manifest_counts_only_with_its_key_content_number_and_sto
     assert_eq!(read("drill.example", 1, 2, &stored).await, (false, 1));
     assert_eq!(read("drill.example", 1, 1, &changed).await, (false, 1));
     assert_eq!(read("store.example", 1, 1, &stored).await, (false, 0));
+}
+
+/// A manifest that stops the first cluster.
+fn declare_lost(manifest: &mut Manifest) {
+    manifest.is_signed = true;
+    manifest.backup = Some(Backup::named(name(5)));
+    manifest.phase = Phase::Lost {
+        declared_by: Server {
+            raft_id: RaftId::new(1),
+            name: "s1".to_owned(),
+            machine: None,
+        },
+        committed: Position::at(5),
+        ends_lineage: false,
+    };
+}
+
+/// The keys after a rotation from `key(1)` to `key(2)`.
+fn rotated() -> Keys {
+    Keys::new(Some(&[2; 32]), None, [[1; 32].as_slice()]).unwrap()
+}
+
+#[tokio::test]
+async fn server_that_has_missed_a_rotation_verifies_the_manifest() {
+    let bucket = Fake::s3().await.1.signing_with(rotated());
+    bucket.change_manifest(CLUSTER, declare_lost).await.unwrap();
+    for (secret, is_signed) in [(1, true), (2, true), (3, false)] {
+        let manifest = bucket.clone().signing_with(key(secret)).manifest().await;
+        assert_eq!(manifest.unwrap().unwrap().is_signed, is_signed, "{secret}");
+    }
 }
 
 #[tokio::test]
