@@ -120,6 +120,16 @@ pub enum Fork {
     Confirmed,
 }
 
+/// What a record's signature shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Signature {
+    /// A holder of the backups' key has written the record for this store.
+    Valid,
+    /// It was written for another store, or with another key.
+    Foreign,
+    Missing,
+}
+
 /// A cluster that the manifest has named earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Predecessor {
@@ -358,6 +368,20 @@ impl Manifest {
         self.index.saturating_add(INDEX_GAP)
     }
 
+    /// Whether the record of a successor counts. A manifest that is not signed itself, as in a copy of
+    /// a store, takes every record. Servers of version 0.8 sign none, so theirs counts if it carries out
+    /// exactly what a signed manifest has decided.
+    pub fn follows(&self, claim: &SuccessorRecord, signature: Signature) -> bool {
+        match signature {
+            _ if !self.is_signed => true,
+            Signature::Valid => true,
+            Signature::Missing => {
+                self.is_lost() && claim.restores == self.backup.map(|backup| backup.name)
+            }
+            Signature::Foreign => false,
+        }
+    }
+
     /// The manifest once its cluster has this successor.
     pub fn succeeded_by(mut self, claim: SuccessorRecord) -> Self {
         let old = Predecessor {
@@ -377,7 +401,7 @@ impl Manifest {
             .retain(|old| old.cluster != claim.successor);
         self.predecessors.truncate(PREDECESSORS_MAX);
         self.rivals.remove(&claim.successor);
-        // A claim is not signed, so it must not be what stops a server whose disk has moved back.
+        // A claim may be unsigned, so it must not be what stops a server whose disk has moved back.
         self.moved_from.retain(|old| !self.servers.contains(old));
         let mut next = Self {
             number: self.number,

@@ -8,7 +8,7 @@ use quorate_base::types::ClusterId;
 use serde::{Deserialize, Serialize};
 
 use super::{Bucket, BucketError, Object, RECORD_TIMEOUT};
-use crate::{History, Manifest, Name, Phase, Server, SuccessorRecord, UNKNOWN_SOURCE};
+use crate::{History, Manifest, Name, Phase, Server, Signature, SuccessorRecord, UNKNOWN_SOURCE};
 
 const HEAD: &str = "head";
 const PROBE: &str = "probe";
@@ -41,8 +41,22 @@ enum Record {
     },
 }
 
+/// The stored form of a claim.
+#[derive(Serialize, Deserialize)]
+struct Claim {
+    #[serde(flatten)]
+    record: SuccessorRecord,
+    /// See [`Bucket::signed_bytes`]. Version 0.8 records none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    signature: Option<String>,
+}
+
 fn name(number: u64) -> String {
     format!("{HEAD}/{number:020}.json")
+}
+
+fn claim_name(old: ClusterId) -> String {
+    format!("{old}/{SUCCESSOR}")
 }
 
 impl Bucket {
@@ -60,8 +74,9 @@ impl Bucket {
         let mut seen = BTreeSet::new();
         while seen.insert(manifest.cluster)
             && let Some(claim) = self.successor(manifest.cluster).await?
+            && manifest.follows(&claim.record, self.signature(manifest.cluster, &claim))
         {
-            manifest = manifest.succeeded_by(claim);
+            manifest = manifest.succeeded_by(claim.record);
         }
         // A manifest that was rebuilt, or that no leader has written yet, takes its servers from this list.
         if manifest.leader.is_none() && !manifest.is_lost() {
@@ -119,7 +134,8 @@ impl Bucket {
         } = read?.ok_or_else(unlisted)?;
         manifest.number = number;
         if let Some((keys, signature)) = self.keys.as_ref().zip(signature) {
-            manifest.is_signed = keys.verify(&self.signed_bytes(number, &manifest), &signature);
+            let signed = self.signed_bytes(number, manifest.verdicts());
+            manifest.is_signed = keys.verify(&signed, &signature);
         }
         if place.is_some_and(|place| place != self.location.place())
             || endpoint.is_some() && endpoint != self.location.endpoint
@@ -129,10 +145,19 @@ impl Bucket {
         Ok(Some(manifest))
     }
 
-    /// What a signature covers, so that it counts neither in another store nor under another number.
-    fn signed_bytes(&self, number: u64, manifest: &Manifest) -> Vec<u8> {
+    /// What a signature covers, so that it counts neither in another store nor under another name.
+    fn signed_bytes(&self, name: impl Serialize, content: impl Serialize) -> Vec<u8> {
         let (place, endpoint) = (self.location.place(), &self.location.endpoint);
-        serde_json::to_vec(&(place, endpoint, number, manifest.verdicts())).unwrap_or_default()
+        serde_json::to_vec(&(place, endpoint, name, content)).unwrap_or_default()
+    }
+
+    fn signature(&self, old: ClusterId, claim: &Claim) -> Signature {
+        let signed = self.signed_bytes(claim_name(old), &claim.record);
+        match (&claim.signature, &self.keys) {
+            (None, _) => Signature::Missing,
+            (Some(signature), Some(keys)) if keys.verify(&signed, signature) => Signature::Valid,
+            (Some(_), _) => Signature::Foreign,
+        }
     }
 
     async fn import_manifest(&self) -> Result<Option<Manifest>, BucketError> {
@@ -181,7 +206,8 @@ impl Bucket {
         let claims = join_all(replaced.iter().map(|old| self.successor(*old))).await;
         for (old, claim) in replaced.into_iter().zip(claims) {
             // An archived or damaged claim of an earlier cluster must not block a later one.
-            history.0.entry(old).or_default().claim = claim.ok().flatten();
+            history.0.entry(old).or_default().claim =
+                claim.ok().flatten().map(|claim| claim.record);
         }
         Ok(history)
     }
@@ -210,7 +236,7 @@ impl Bucket {
         let number = next.number + 1;
         let keys = self.keys.as_ref().filter(|_| next.is_signed);
         let record = Record::First {
-            signature: keys.map(|keys| keys.sign(&self.signed_bytes(number, &next))),
+            signature: keys.map(|keys| keys.sign(&self.signed_bytes(number, next.verdicts()))),
             endpoint: self.location.endpoint.clone(),
             manifest: next,
             place: Some(self.location.place()),
@@ -263,17 +289,28 @@ impl Bucket {
         }
     }
 
-    async fn successor(&self, cluster: ClusterId) -> Result<Option<SuccessorRecord>, BucketError> {
-        self.read(&format!("{cluster}/{SUCCESSOR}")).await
+    async fn successor(&self, cluster: ClusterId) -> Result<Option<Claim>, BucketError> {
+        self.read(&claim_name(cluster)).await
     }
 
     /// Stores the claim unless `old` has a successor already. Only the manifest tells who has won.
     pub async fn claim(&self, old: ClusterId, claim: &SuccessorRecord) -> Result<(), BucketError> {
         // A store that ignores the condition should at least not overwrite an earlier claim.
         if self.successor(old).await?.is_none() {
-            self.create(&format!("{old}/{SUCCESSOR}"), claim).await?;
+            let signed = self.signed_bytes(claim_name(old), claim);
+            let stored = Claim {
+                record: claim.clone(),
+                signature: self.keys.as_ref().map(|keys| keys.sign(&signed)),
+            };
+            return self.create(&claim_name(old), &stored).await.map(drop);
         }
-        Ok(())
+        // If the claim that has the name does not count, the manifest itself names the successor.
+        let succeed = |manifest: &mut Manifest| {
+            if manifest.cluster == old && manifest.is_lost() {
+                *manifest = manifest.clone().succeeded_by(claim.clone());
+            }
+        };
+        self.change_manifest(old, succeed).await
     }
 
     /// Like [`Self::claim`], for a successor that may have outdated records of its own.
@@ -289,10 +326,10 @@ impl Bucket {
 
     /// Lets a replaced cluster become the manifest's again.
     async fn delete_claim(&self, cluster: ClusterId) -> Result<(), BucketError> {
-        if self.successor(cluster).await == Ok(None) {
+        if matches!(self.successor(cluster).await, Ok(None)) {
             return Ok(());
         }
-        self.delete_object(&format!("{cluster}/{SUCCESSOR}")).await
+        self.delete_object(&claim_name(cluster)).await
     }
 
     /// Whether the store refuses to create an object that exists. Fails unless the store then lists

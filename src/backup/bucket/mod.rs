@@ -110,7 +110,7 @@ impl Bucket {
         })
     }
 
-    /// Signs and verifies the manifest with these keys.
+    /// Signs and verifies the manifest and the claims with these keys.
     #[must_use]
     pub fn signing_with(self, keys: Keys) -> Self {
         let keys = Some(keys);

@@ -350,6 +350,52 @@ async fn server_that_has_missed_a_rotation_verifies_the_manifest() {
 }
 
 #[tokio::test]
+async fn claim_counts_only_in_its_own_store_and_a_copied_one_blocks_no_successor() {
+    let open = async |host| {
+        let url = format!("s3://backups?region=eu-west-1&endpoint=http://{host}");
+        let (fake, bucket) = Fake::open(&url).await;
+        (fake, bucket.signing_with(key(1)))
+    };
+    let owner = async |bucket: &Bucket| bucket.manifest().await.unwrap().unwrap().cluster.bits();
+    let path = format!("dc1/{CLUSTER}/successor.json");
+    let (of_drill, drill) = open("drill.example").await;
+    drill.change_manifest(CLUSTER, declare_lost).await.unwrap();
+    drill.claim(CLUSTER, &claim(2)).await.unwrap();
+    assert_eq!(owner(&drill).await, 2);
+    let signed = of_drill.0.lock().unwrap().0[&path].clone();
+    let as_0_8_reads_it: SuccessorRecord = serde_json::from_slice(&signed).unwrap();
+    assert_eq!(as_0_8_reads_it, claim(2));
+
+    for copied in [signed, serde_json::to_vec(&claim(2)).unwrap()] {
+        let (fake, production) = open("store.example").await;
+        let lead = |manifest: &mut Manifest| manifest.is_signed = true;
+        production.change_manifest(CLUSTER, lead).await.unwrap();
+        fake.0.lock().unwrap().0.insert(path.clone(), copied);
+        assert_eq!(owner(&production).await, 1);
+        let lost = production.change_manifest(CLUSTER, declare_lost).await;
+        assert_eq!((lost, owner(&production).await), (Ok(()), 1));
+        for successor in [3, 4] {
+            production.claim(CLUSTER, &claim(successor)).await.unwrap();
+            assert_eq!(owner(&production).await, 3);
+        }
+    }
+}
+
+#[tokio::test]
+async fn unsigned_claim_counts_if_it_restores_the_backup_of_a_lost_cluster() {
+    let (_fake, of_0_8) = Fake::s3().await;
+    let bucket = of_0_8.clone().signing_with(key(1));
+    bucket.change_manifest(CLUSTER, declare_lost).await.unwrap();
+    let claim = SuccessorRecord {
+        restores: Some(name(5)),
+        ..claim(2)
+    };
+    of_0_8.claim(CLUSTER, &claim).await.unwrap();
+    let manifest = bucket.manifest().await.unwrap().unwrap();
+    assert!(manifest.admits(claim.successor));
+}
+
+#[tokio::test]
 async fn manifest_follows_the_servers_although_the_store_refuses_overwrites() {
     let refusals: [Tamper; 3] = [
         |request, reply| refuse_change(request, reply, 403, "RetentionPolicyNotMet"),

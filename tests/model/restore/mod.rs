@@ -2,7 +2,7 @@
 
 #[path = "../../../src/backup/decide.rs"]
 mod decide;
-#[expect(dead_code, reason = "the model signs nothing")]
+#[expect(dead_code, reason = "the model computes no signatures")]
 #[path = "../../../src/backup/manifest.rs"]
 mod manifest;
 mod nights;
