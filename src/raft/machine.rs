@@ -25,7 +25,7 @@ use super::delays::LockDelays;
 use super::snapshot::{SnapshotError, SnapshotStore};
 use super::type_config::{
     Contents, Entry, LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
-    Written,
+    Written, index_and_term,
 };
 use super::watchers::{Watch, Watchers};
 
@@ -37,6 +37,9 @@ const APPLY_BATCH: usize = 256;
 /// A command that visits this many rows takes milliseconds. It is applied on a blocking thread, so
 /// that it delays no heartbeat. Smaller commands yield to other tasks after as many rows.
 const INLINE_ROWS_MAX: usize = 1_024;
+
+/// How many terms a snapshot describes. A server that is away for more cannot tell what it has lost.
+const TERMS_MAX: usize = 1_024;
 
 /// The part of the state machine that is shared with readers.
 #[derive(Debug)]
@@ -90,6 +93,8 @@ impl Published {
 pub(super) struct Machine {
     state: State,
     applied: Option<LogId>,
+    /// See [`Contents::term_starts`].
+    term_starts: Vec<LogId>,
     membership: StoredMembership,
     rows_since_yield: usize,
     published: Arc<Published>,
@@ -114,6 +119,7 @@ impl Machine {
         let machine = Self {
             state: State::default(),
             applied: None,
+            term_starts: Vec::new(),
             membership: StoredMembership::default(),
             rows_since_yield: 0,
             published: Arc::clone(&published),
@@ -121,6 +127,16 @@ impl Machine {
             _running: running,
         };
         (machine, published, ended)
+    }
+
+    fn set_applied(&mut self, entry: LogId) {
+        let term = |log_id: LogId| index_and_term(&log_id).1;
+        if self.applied.replace(entry).map(term) != Some(term(entry)) {
+            if self.term_starts.len() >= TERMS_MAX {
+                self.term_starts.remove(0);
+            }
+            self.term_starts.push(entry);
+        }
     }
 
     fn set_membership(&mut self, membership: StoredMembership) {
@@ -137,7 +153,7 @@ impl Machine {
     ) -> Applied {
         let _timing = quorate_base::telemetry::series::RAFT_FSM_APPLY.time();
         let index = entry.log_id.index();
-        self.applied = Some(entry.log_id);
+        self.set_applied(entry.log_id);
         self.published.log_sizes.record(&entry);
         match entry.payload {
             EntryPayload::Blank => Applied::Done,
@@ -226,6 +242,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             contents: Contents {
                 state: self.state.clone(),
                 lock_delays: self.published.lock_delays.running(),
+                term_starts: self.term_starts.clone(),
             },
             snapshots: Arc::clone(&self.snapshots),
         }
@@ -242,6 +259,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.published.lock_delays.restart(&contents.lock_delays);
         let old = std::mem::replace(&mut self.state, contents.state);
         self.applied = meta.last_log_id;
+        self.term_starts = contents.term_starts;
         self.set_membership(meta.last_membership.clone());
         self.published.publish(self.state.clone(), self.applied);
         self.published.watchers.wake_all();

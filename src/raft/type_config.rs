@@ -86,6 +86,8 @@ pub(super) struct Contents {
     pub(super) state: State,
     /// They are no part of the state, because each server times them by itself.
     pub(super) lock_delays: Vec<StoredDelay>,
+    /// The first entries of the latest terms. They show a receiver whether the snapshot has its entries.
+    pub(super) term_starts: Vec<LogId>,
 }
 
 impl From<State> for Contents {
@@ -93,6 +95,7 @@ impl From<State> for Contents {
         Self {
             state,
             lock_delays: Vec::new(),
+            term_starts: Vec::new(),
         }
     }
 }

@@ -354,6 +354,7 @@ impl Inbox {
             let reason = "snapshot does not end at the log entry that its sender announced";
             return Err(malformed(reason.to_owned()));
         }
+        self.check_leader(transfer.vote, contents.term_starts.iter().copied())?;
         let snapshot = Snapshot {
             meta,
             snapshot: SnapshotData::Memory(contents.into()),

@@ -5,7 +5,7 @@
 //! 8 bytes   length of the body, big endian
 //! 32 bytes  SHA-256 of the body
 //! body      the snapshot's metadata in postcard, then the state in the version's `Layout`,
-//!           then the running lock delays in postcard, if there are any
+//!           then the running lock delays and the starts of the latest terms in postcard, if there are any
 //! ```
 //!
 //! The encoder writes the latest version, and the decoder reads all.
@@ -40,8 +40,8 @@ fn encode_to(
     let mut body = BufWriter::with_capacity(BUFFER_BYTES, Hashed::new(&mut to));
     write_value(meta, &mut body)?;
     Layout::Tagged.write(&contents.state, &mut body)?;
-    if !contents.lock_delays.is_empty() {
-        write_value(&contents.lock_delays, &mut body)?;
+    if !contents.lock_delays.is_empty() || !contents.term_starts.is_empty() {
+        write_value(&(&contents.lock_delays, &contents.term_starts), &mut body)?;
     }
     let sum = body.into_inner()?.finish();
     let total = to.stream_position()?;
@@ -123,6 +123,10 @@ fn read_contents(layout: Layout, body: &mut impl BufRead) -> Result<Contents, De
     let mut contents = Contents::from(layout.read(body)?);
     if !body.fill_buf().map_err(DecodeError::Io)?.is_empty() {
         contents.lock_delays = read_value(body)?;
+    }
+    // Version 0.8 neither writes nor reads these.
+    if !body.fill_buf().map_err(DecodeError::Io)?.is_empty() {
+        contents.term_starts = read_value(body)?;
     }
     Ok(contents)
 }

@@ -60,13 +60,14 @@ fn snapshot_round_trips() {
 }
 
 #[test]
-fn lock_delays_follow_the_bytes_that_older_releases_read() {
+fn lock_delays_and_terms_follow_the_bytes_that_older_releases_read() {
     let (delays, mut changes) = (LockDelays::default(), Changes::default());
     changes.lock_delays = vec![("a".into(), Duration::from_mins(1))];
     delays.record(&changes);
     let contents = Contents {
         state: state(7),
         lock_delays: delays.running(),
+        term_starts: vec![LogId::new_term_index(1, 2)],
     };
     let with = file::encode(&meta(7), &contents).unwrap();
     let without = encode(&meta(7), &state(7)).unwrap();

@@ -72,6 +72,26 @@ async fn reverted_follower_elects_nobody_who_lacks_what_it_has_forgotten() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_node_with_a_write_refuses_a_later_snapshot_that_lacks_it() {
+    let mut cluster = Cluster::in_memory();
+    cluster.config.trailing_logs = 0;
+    let (mut nodes, copy) = revert_second(&cluster).await;
+    cluster.net.isolate(id(1), &[id(2), id(3)]);
+    nodes[1] = cluster.start_on(id(2), Some(location(&copy))).await;
+    for key in ["a", "b", "c"] {
+        put_through_any(&nodes[1..], key).await;
+    }
+    for node in &nodes[1..] {
+        shows(node, "c").await;
+        node.snapshot_now().await.unwrap();
+    }
+
+    cluster.net.heal();
+    within(nodes[0].contradicted()).await;
+    assert!(get(&nodes[0], "late").is_some());
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_node_that_has_its_demotion_stands_for_election() {
     let cluster = Cluster::in_memory();
     let nodes = cluster.bootstrap(&[1, 2, 3, 4].map(id)).await;
