@@ -349,7 +349,9 @@ impl Issuer {
 
     /// Returns what the joiner learns of a denial.
     fn report_denial(&self, request: &Request, caller: &Caller, denial: Denial) -> Reply {
-        if !denial.is_waiting {
+        // Until the backup is restored, the servers know none of the replaced cluster's clients.
+        let origin = self.origin(request, &self.gossip.own());
+        if !denial.is_waiting && origin != (Origin::Predecessor { may_follow: false }) {
             self.note_denial(request, caller, &denial);
         }
         let response = match (denial.failure, denial.other_name) {

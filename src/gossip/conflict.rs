@@ -61,6 +61,9 @@ pub struct PeerIdentity {
     /// A number that increases each time the agent restarts. `None` if the conflict was detected
     /// from a UDP datagram alone.
     pub generation: Option<u64>,
+    /// Whether the agent is known to be a server. Not sent on the wire.
+    #[serde(skip)]
+    pub is_server: bool,
 }
 
 impl PeerIdentity {
@@ -73,6 +76,7 @@ impl PeerIdentity {
             datacenter: None,
             cluster: None,
             generation: None,
+            is_server: false,
         }
     }
 
@@ -94,6 +98,7 @@ impl From<&Announcement> for PeerIdentity {
             datacenter: Some(says.datacenter.clone()),
             cluster: says.cluster,
             generation: Some(says.generation),
+            is_server: says.server().is_some(),
         }
     }
 }
@@ -247,6 +252,7 @@ pub(crate) mod tests {
             datacenter: Some("dc2".parse().unwrap()),
             cluster: None,
             generation: Some(100),
+            is_server: false,
         }
     }
 

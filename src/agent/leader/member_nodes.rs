@@ -119,14 +119,10 @@ fn missing(
 fn former_servers(members: &[Member], state: &State) -> Vec<Command> {
     let former = members.iter().filter(|member| {
         let name = member.says.name.as_str();
-        // A client may have its own service with this id, and would register it again and again.
-        let is_leaders = |it: &Service| it.meta.contains_key("serf_protocol_current");
         member.status == MemberStatus::Alive
             && member.says.server().is_none()
             && state.node_id(name) == Some(member.says.node_id)
-            && state
-                .service(name, CONSUL)
-                .is_some_and(|it| is_leaders(&it))
+            && is_listed_as_server(state, name)
     });
     let removals = former.map(|member| Deregistration {
         node: member.says.name.to_string(),
@@ -134,6 +130,12 @@ fn former_servers(members: &[Member], state: &State) -> Vec<Command> {
         check_id: None,
     });
     removals.map(Command::Deregister).collect()
+}
+
+/// Whether a leader has given the node the `consul` service. A client may have its own with this id.
+pub(super) fn is_listed_as_server(state: &State, name: &str) -> bool {
+    let service = state.service(name, CONSUL);
+    service.is_some_and(|service| service.meta.contains_key("serf_protocol_current"))
 }
 
 fn check(health: Health) -> Check {

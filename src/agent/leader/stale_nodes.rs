@@ -11,11 +11,13 @@ use quorate_base::types::{
     Check, Health, META_ON_CONSUL, Member, MemberStatus, NOT_A_MEMBER, NodeId, Warning, short_list,
 };
 use quorate_gossip::members::alive;
-use quorate_raft::Raft;
+use quorate_raft::{PeerStatus, Raft};
 use quorate_state::{
     Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State, TxnOp, TxnVerb,
 };
 use tokio::time::Instant;
+
+use super::member_nodes::is_listed_as_server;
 
 /// A node is removed from the catalog once it has been missing from the gossip member list for
 /// this long. The delay gives a newly started leader ample time to learn of all members.
@@ -152,6 +154,7 @@ impl StaleNodes {
                 Some(MemberStatus::Failed) | None if taken_over.contains(&id) && is_known(id) => {
                     Action::Remove("replaced")
                 }
+                None if is_former_server(raft, state, node) => Action::Remove("replaced"),
                 None if self.is_stale(state, node) => Action::Remove("reaped"),
                 None if !is_marked && self.missing_for(id) >= STALE_AFTER => Action::Mark,
                 Some(MemberStatus::Alive) if is_marked => Action::Unmark,
@@ -220,6 +223,16 @@ impl StaleNodes {
     }
 }
 
+/// Whether the node is a server that only a restored catalog has, and holds no session. Raft names all
+/// servers, so there is no need to wait for gossip.
+fn is_former_server(raft: &Raft, state: &State, node: &NodeRecord) -> bool {
+    let is_node = |peer: &PeerStatus| peer.peer.node_id == node.id;
+    let sessions = SessionsOf::Node(node.name.to_string());
+    is_listed_as_server(state, node.name.as_str())
+        && !raft.status().peers.iter().any(is_node)
+        && state.sessions(&sessions).is_empty()
+}
+
 /// The longest TTL among the node's sessions. Removing the node ends them, but after a restore a
 /// lock's holder may still be running, and relies on that time.
 fn longest_ttl(state: &State, node: &NodeRecord) -> Duration {
@@ -247,6 +260,7 @@ mod tests {
     use quorate_base::types::testing::server;
     use quorate_base::types::{RaftId, Session, SessionBehavior, SessionId};
     use quorate_raft::testing::{Cluster, leader};
+    use quorate_state::testing::{on_node, service};
 
     use super::*;
 
@@ -357,6 +371,20 @@ mod tests {
             assert_eq!(catalog(&raft), [""; 0]);
             assert_eq!(stale.warning(), None);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn server_that_raft_does_not_name_goes_at_once() {
+        let (raft, _follower) = two().await;
+        for name in ["s1", "s7"] {
+            let mut consul = service("consul", "consul").unwrap();
+            let mark = "serf_protocol_current".to_owned();
+            consul.meta.insert(mark, "2".to_owned());
+            let listed = on_node(name, Some(consul), Vec::new());
+            raft.write(listed).await.unwrap();
+        }
+        StaleNodes::default().sweep_gone(&raft, &[]).await;
+        assert_eq!(catalog(&raft), ["s1"]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -241,6 +241,7 @@ mod tests {
             datacenter: None,
             cluster: None,
             generation: None,
+            is_server: false,
         };
         Conflict {
             kind: ConflictKind::NodeId,

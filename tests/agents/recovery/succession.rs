@@ -231,7 +231,7 @@ async fn client_follows_successor_only_after_losing_its_leader() {
     let client = world.agent(3, &[&format!("-join={}", first.addr())]);
     let old = invite(&second, &client).await;
     stays(&client, &old).await;
-    second.logged("already named as its successor").await;
+    client.logged("follows once its own has no leader").await;
     assert_eq!(second.members(1).await, ["n2"]);
     first.kill().await;
     client.logged("following the successor").await;

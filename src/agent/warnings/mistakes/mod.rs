@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use quorate_base::datadir::Reset;
 use quorate_base::types::{Announcement, ClusterId, MemberStatus, Reason, Warning, short_list};
 use quorate_gossip::members::alive_servers;
-use quorate_gossip::{ConflictKind, Roster, SeenConflict};
+use quorate_gossip::{ConflictKind, PeerIdentity, Roster, SeenConflict};
 
 use super::issuer;
 use crate::components::Components;
@@ -67,12 +67,21 @@ fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) 
         let mut refused = sources.iter().flat_map(|source| &source.refused);
         refused.any(|it| it.reason == Reason::ClusterConflict && it.address == addr.to_string())
     };
+    let predecessors = components.membership.predecessors();
+    // After each restore, the clients of the replaced cluster meet the servers before they follow. A join
+    // source usually lists servers, and their refusals do not show their role.
+    let will_follow = |theirs: &PeerIdentity| {
+        !theirs.is_server
+            && !is_listed(theirs.addr)
+            && theirs.cluster.is_some_and(|old| predecessors.contains(old))
+    };
     let is_current = |seen: &&SeenConflict| {
         let addr = seen.conflict.theirs.addr;
         seen.conflict.kind == ConflictKind::Cluster
             && seen.conflict.theirs.cluster.is_some_and(|it| it != ours)
             && (seen.last_seen.elapsed() < FRESH || is_listed(addr))
             && !has_live_member_at(members, addr)
+            && !will_follow(&seen.conflict.theirs)
     };
     let seen = components.gossip.conflicts().borrow().clone();
     // The oldest, so that the line stays the same while several agents retry.
