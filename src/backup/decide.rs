@@ -139,7 +139,7 @@ impl Observed {
         others.remove(&manifest.cluster);
         let (later, strays): (BTreeSet<_>, BTreeSet<_>) = others
             .into_iter()
-            .partition(|cluster| manifest.is_outdated_by(*cluster));
+            .partition(|other| self.proven.contains(other) && manifest.is_outdated_by(*other));
         match later.into_iter().max_by_key(|cluster| cluster.number()) {
             Some(latest) => Err(Stage::Blocked(Cause::Outdated(latest))),
             None if strays.is_empty() => Ok(()),

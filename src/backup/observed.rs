@@ -26,6 +26,8 @@ pub struct Observed {
     /// The clusters that keep this blank server from bootstrapping, although it knows no live server
     /// of them. It has heard of them before it read the manifest.
     pub heard: BTreeSet<ClusterId>,
+    /// Those of them whose ids the lineage's servers have signed, unless only revoked clients show them.
+    pub proven: BTreeSet<ClusterId>,
     /// Whether this server has known of a backup before.
     pub knew_of_backup: bool,
     /// Why this server and its peers could not bootstrap a cluster, even if all were blank.

@@ -114,6 +114,7 @@ fn observed(mut present: Vec<Server>, member: Option<Member>, manifest: Manifest
         held: [].into(),
         released: [].into(),
         heard: [].into(),
+        proven: [].into(),
         knew_of_backup: true,
         bootstrap_obstacle: None,
         manifest: Some(manifest),
@@ -306,6 +307,18 @@ fn new_servers_declare_the_loss_with_the_newest_backup() {
         taken_over(observed(servers("b", &[4, 5, 6]), None, before)),
         after
     );
+}
+
+#[test]
+fn only_a_proven_later_cluster_holds_up_blank_servers() {
+    let later = OWN.successor(0);
+    let mut observed = observed(servers("b", &[4]), None, serving());
+    observed.heard = [OWN, OTHER, later].into();
+    assert_eq!(decide(&observed), Stage::Ignore([OTHER, later].into()));
+    observed.proven = [OTHER, later].into();
+    assert_eq!(decide(&observed), Stage::Blocked(Cause::Outdated(later)));
+    observed.released.insert(later);
+    assert_eq!(decide(&observed), Stage::Ignore([OTHER].into()));
 }
 
 #[test]

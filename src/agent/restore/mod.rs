@@ -6,6 +6,7 @@
 
 mod advice;
 pub(crate) mod at_bootstrap;
+mod clients;
 mod cloud;
 mod command;
 pub(crate) mod hold;

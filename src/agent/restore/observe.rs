@@ -16,6 +16,7 @@ use quorate_state::releases::V0_9;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::clients::Clients;
 use super::cloud::Witness;
 use super::partners::{missed_backup, peers};
 use super::role::Roles;
@@ -41,6 +42,7 @@ pub(super) struct Observer<'a> {
     /// `None` on a blank server.
     pub(super) roles: Option<Roles<'a>>,
     witness: Witness<'a>,
+    clients: Clients<'a>,
     challenges: Challenges,
     /// Whether the store has conditional writes, and when that was tested.
     exclusive: Option<(bool, Instant)>,
@@ -60,6 +62,7 @@ impl<'a> Observer<'a> {
             raft_id,
             roles,
             witness: Witness::new(components, stores, evidence),
+            clients: Clients::new(components, stores),
             challenges: Challenges::default(),
             exclusive: None,
         }
@@ -87,6 +90,9 @@ impl<'a> Observer<'a> {
             };
             let manifest = bucket.manifest().await?;
             let mut observed = self.observe(manifest, read_at).await;
+            if let Some(manifest) = &observed.manifest {
+                observed.proven = Box::pin(self.clients.proven(&bucket, manifest, &heard)).await;
+            }
             observed.heard = heard;
             match self.decide(&bucket, &mut observed, &mut asked).await? {
                 Stage::Write(next) => {
@@ -262,6 +268,7 @@ fn blank_with_empty_store(
         held,
         released,
         heard: BTreeSet::new(),
+        proven: BTreeSet::new(),
         knew_of_backup: lock(&components.backups.finding).knows_of_backup(),
         bootstrap_obstacle: None,
         manifest: None,

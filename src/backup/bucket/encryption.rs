@@ -15,6 +15,7 @@ use aead_stream::{NewStream as _, Nonce, StreamBE32, StreamPrimitive as _};
 use aes_gcm::Aes256Gcm;
 use data_encoding::HEXLOWER;
 use quorate_base::tls::ClusterSecret;
+use quorate_base::types::ClusterId;
 use quorate_gossip::Key;
 use ring::hkdf::{HKDF_SHA256, Salt};
 use ring::hmac;
@@ -29,6 +30,8 @@ const SEGMENT_BYTES: usize = 64 << 10;
 const TAG_BYTES: usize = 16;
 /// Bounds the work for one record. A secret file has fewer than half as many keys.
 const SIGNATURES_MAX: usize = 64;
+/// It leaves 32 random bits to tell forks apart. A forger can test a guess only at a waiting server.
+const ID_SIGNATURE_BITS: u32 = 28;
 
 type Cipher = StreamBE32<Aes256Gcm>;
 
@@ -117,6 +120,17 @@ impl Keys {
         signatures.split(',').take(SIGNATURES_MAX).any(is_valid)
     }
 
+    /// Puts a signature into the id of a successor, so that each of its clients carries the evidence.
+    /// The oldest secret signs, because servers with an outdated store may lack the newer ones.
+    pub fn sign_id(&self, id: ClusterId) -> ClusterId {
+        signed_id(self.others.last().unwrap_or(&self.first), id)
+    }
+
+    /// Whether `id` has the signature of one of these secrets.
+    pub fn has_signed(&self, id: ClusterId) -> bool {
+        self.all().any(|secret| signed_id(secret, id) == id)
+    }
+
     fn all(&self) -> impl Iterator<Item = &[u8]> {
         std::iter::once(&self.first)
             .chain(&self.others)
@@ -189,6 +203,15 @@ impl fmt::Debug for Keys {
 
 fn signing_key(secret: &[u8]) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, &derive(secret, b"", "records"))
+}
+
+/// Replaces the first bits of an id, which are random, by a signature of the others.
+fn signed_id(secret: &[u8], id: ClusterId) -> ClusterId {
+    let others = u128::MAX >> ID_SIGNATURE_BITS;
+    let signed = id.bits() & others;
+    let tag = derive(secret, &signed.to_be_bytes(), "cluster id");
+    let tag = u128::from_be_bytes(*tag.first_chunk().unwrap_or(&[0; 16]));
+    ClusterId::new((tag & !others) | signed)
 }
 
 fn key_id(secret: &[u8]) -> String {

@@ -349,6 +349,18 @@ async fn server_that_has_missed_a_rotation_verifies_the_manifest() {
     }
 }
 
+#[test]
+fn signed_id_keeps_its_place_in_the_lineage_and_is_verified_with_an_older_key() {
+    let unsigned = CLUSTER.successor(7 << 64);
+    let signed = rotated().sign_id(unsigned);
+    assert!(signed.succeeds(CLUSTER) && signed.number() == 1);
+    assert!(rotated().has_signed(signed) && key(1).has_signed(signed));
+    assert!(!key(3).has_signed(signed));
+    let renumbered = signed.successor(signed.bits());
+    assert!(!key(1).has_signed(unsigned) && !key(1).has_signed(renumbered));
+    assert_eq!(signed.to_string(), "65597120-0000-8007-8000-010000000001");
+}
+
 #[tokio::test]
 async fn claim_counts_only_in_its_own_store_and_a_copied_one_blocks_no_successor() {
     let open = async |host| {

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use super::*;
 use crate::agents::cloud::aws::{IN_AWS, env as on};
 use crate::agents::recovery::backups::verified;
+use crate::agents::recovery::lost_quorum::copy;
 use crate::agents::serving::dns;
 use crate::support::ec2::{Instance, StandIn};
 use crate::support::imds::Imds;
@@ -72,6 +73,12 @@ impl Region {
             "acl token create -policy-name=k -secret={APPLICATION}"
         ))
         .await;
+        self.back_up_the_key().await;
+    }
+
+    async fn back_up_the_key(&self) {
+        // An equal value would not count as a write.
+        self.run("kv delete k").await;
         self.run("kv put k kept").await;
         let key = self.servers[0]
             .get_json(&format!("/v1/kv/k?token={APPLICATION}"))
@@ -206,6 +213,43 @@ async fn cluster_returns_within_a_minute_after_all_servers_are_terminated() {
     let list = format!("/v1/acl/tokens?token={}", region.token);
     let (_, tokens) = region.servers[0].get(&list).await;
     assert!(tokens.contains(APPLICATION) && !tokens.contains(&region.token));
+}
+
+#[tokio::test]
+#[ignore = "waits for the cloud's confirmation, and for the clients"]
+async fn revoked_clients_of_a_later_cluster_hold_up_no_restore() {
+    let mut region = Region::start().await;
+    let [store, earlier, revoked] =
+        ["store", "earlier", "revoked"].map(|name| region.world.path(name));
+    for agent in region.clients.iter_mut().chain(&mut region.servers) {
+        agent.kill().await;
+    }
+    copy(&store, &earlier);
+    region.servers.iter_mut().for_each(Agent::restart);
+    says(&region.servers[0], "ready", "").await;
+    for n in CLIENTS {
+        region.run(&format!("secure-join revoke n{n}")).await;
+    }
+    region.back_up_the_key().await;
+    region.lose_servers("terminated").await;
+
+    // The clients follow a successor that knows nothing of their revocation.
+    std::fs::rename(&store, &revoked).unwrap();
+    std::fs::rename(&earlier, &store).unwrap();
+    region.launch([4, 5, 6]).await;
+    region.clients.iter_mut().for_each(Agent::restart);
+    region.returns_within(Duration::from_mins(2)).await;
+    region.lose_servers("terminated").await;
+
+    std::fs::rename(&store, &earlier).unwrap();
+    std::fs::rename(&revoked, &store).unwrap();
+    // One server cannot restore before it has met the clients.
+    region.launch([9]).await;
+    let (server, client) = (&region.servers[0], region.clients[0].addr());
+    server.logged("restore-waiting").await;
+    let join = format!("/v1/agent/join/{client}?token={}", region.token);
+    server.put(&join, "").await;
+    server.logged("ignoring clients of other clusters").await;
 }
 
 #[tokio::test]

@@ -129,6 +129,7 @@ fn observed(own: Server, manifest: Manifest, newest: Option<Backup>) -> Observed
         held: BTreeSet::new(),
         released: BTreeSet::new(),
         heard: BTreeSet::new(),
+        proven: BTreeSet::new(),
         knew_of_backup: false,
         bootstrap_obstacle: None,
         manifest: Some(manifest),

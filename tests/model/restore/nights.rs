@@ -62,6 +62,7 @@ impl Site {
         let mut seen = observed(own.clone(), self.manifest.clone(), Some(newest));
         (seen.cloud, seen.answer) = (Some(CloudReport::Gone), Answer::Silence);
         seen.heard = client.into_iter().collect();
+        seen.proven.clone_from(&seen.heard);
         seen.addresses = self.manifest.addresses.clone().unwrap();
         match operator {
             Operator::Absent => {}

@@ -71,7 +71,11 @@ impl BootstrapDriver {
             None => self.deps.membership.predecessors().latest(),
         };
         let random = rand::random();
-        let cluster = last.map_or_else(|| ClusterId::random(random), |last| last.successor(random));
+        let cluster = match (last, &plan) {
+            (Some(last), Some(plan)) => plan.keys.sign_id(last.successor(random)),
+            (Some(last), None) => last.successor(random),
+            (None, _) => ClusterId::random(random),
+        };
         let mut tally = {
             let mut ledger_store = self.ledger_store.lock().await;
             let Some((ledger, tally)) = Tally::begin(&self.view(&ledger_store), draft, cluster)
