@@ -94,6 +94,20 @@ impl Directory {
         &self.io
     }
 
+    /// See [`OwnCloud::find`]. Whoever asks that cloud has to pause after a failure.
+    pub async fn own_cloud(
+        &self,
+        named: Option<&str>,
+        queries: &[Query],
+    ) -> Result<OwnCloud, ResolveError> {
+        OwnCloud::find(&self.paced_io(), named, queries).await
+    }
+
+    /// A provider that repeated a throttled request would multiply the calls that the pace allows.
+    fn paced_io(&self) -> Io {
+        Io::clone(&self.io).paced_by_caller()
+    }
+
     /// A new list if the pace allows a call now, and otherwise the last one.
     pub async fn list(&self, query: &Query, asker: Asker) -> Turn<Arc<ProviderList>> {
         let source = self.source(query);
@@ -218,7 +232,7 @@ impl Directory {
     }
 
     async fn read(&self, source: &Source, asker: Asker) -> (Arc<ProviderList>, Call) {
-        let mut io = Io::clone(&self.io);
+        let mut io = self.paced_io();
         if source.needs_serials.load(Ordering::Relaxed) {
             io = io.with_serials();
         }

@@ -80,17 +80,26 @@ async fn all_kinds_of_askers_wait_after_a_rejected_login_until_a_reload() {
 #[tokio::test(start_paused = true)]
 async fn throttled_client_calls_rarely_however_often_it_asks() {
     let (directory, requests) = answering(429);
-    let mut lookups = 0;
     for _ in 0..600 {
         directory.list(&cloud(), CLIENT).await;
-        lookups += requests().min(1);
         // A reload is no reason to call a provider that throttles.
         directory.forget_refusals();
         advance(Duration::from_secs(1)).await;
     }
-    assert!((4..=7).contains(&lookups), "{lookups}");
+    let calls = requests();
+    assert!((4..=6).contains(&calls), "{calls}");
     directory.forget_throttling();
     assert!(directory.list(&cloud(), CLIENT).await.is_fresh);
+}
+
+#[tokio::test(start_paused = true)]
+async fn throttled_request_is_not_repeated_for_any_asker() {
+    for asker in [CLIENT, SERVER, Asker::Duty] {
+        let (directory, requests) = answering(429);
+        let list = directory.list(&cloud(), asker).await.last.unwrap();
+        assert_eq!(list.error().unwrap().kind(), Kind::Throttled);
+        assert_eq!(requests(), 1, "{asker:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -70,6 +70,8 @@ pub struct Io {
     pub(crate) keeps_stopped: bool,
     /// See [`Io::with_serials`].
     pub(crate) reads_serials: bool,
+    /// See [`Io::paced_by_caller`].
+    pub(crate) is_paced: bool,
 }
 
 impl Io {
@@ -103,6 +105,7 @@ impl Io {
             machines: None,
             keeps_stopped: false,
             reads_serials: false,
+            is_paced: false,
         }
     }
 
@@ -122,6 +125,16 @@ impl Io {
     #[must_use]
     pub const fn with_serials(mut self) -> Self {
         self.reads_serials = true;
+        self
+    }
+
+    /// Lets a throttled request fail at once, because the caller decides when to ask again.
+    ///
+    /// This is for Quorate's agent. It is not promised, and may change in any release.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn paced_by_caller(mut self) -> Self {
+        self.is_paced = true;
         self
     }
 

@@ -66,8 +66,9 @@ pub(super) async fn with_retries(call: &Call<'_>) -> Result<Reply, ResolveError>
         }
         let left = call.rest.until.saturating_sub(clock.elapsed());
         let pause = failure.pause(attempt, left, clock.chance());
-        let is_too_late = is_throttled && left.saturating_sub(pause) < RETRY_ROOM;
-        if attempt >= ATTEMPTS_MAX || pause >= left || is_too_late {
+        let is_too_late = left.saturating_sub(pause) < RETRY_ROOM;
+        let is_left_to_caller = is_throttled && (call.rest.lookup.io.is_paced || is_too_late);
+        if attempt >= ATTEMPTS_MAX || pause >= left || is_left_to_caller {
             return Err(failure.error.with("tries", &attempt.to_string()));
         }
         clock.sleep(pause).await;

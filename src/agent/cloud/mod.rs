@@ -35,13 +35,8 @@ pub(crate) async fn run(components: Arc<Components>, queries: Vec<Query>) {
     let mut cloud = None;
     let mut no_cloud = None;
     if config.enabled {
-        match OwnCloud::find(
-            components.directory.io(),
-            config.provider.as_deref(),
-            &queries,
-        )
-        .await
-        {
+        let named = config.provider.as_deref();
+        match components.directory.own_cloud(named, &queries).await {
             Ok(found) => cloud = Some(found),
             Err(error) if config.provider.is_none() => no_cloud = Some(chain(&error)),
             Err(error) => {

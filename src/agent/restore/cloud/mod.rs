@@ -15,7 +15,7 @@ use quorate_backup::{Manifest, Server};
 use quorate_base::host::lock;
 use quorate_base::types::{chain, short_list};
 use quorate_directory::{CONFIRMATION, Verdict};
-use quorate_providers::{MachineId, OwnCloud};
+use quorate_providers::MachineId;
 use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -117,7 +117,8 @@ async fn ask_cloud(
         return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
     }
     let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
-    let cloud = OwnCloud::find(&stores.io, config.provider.as_deref(), &stores.queries).await;
+    let named = config.provider.as_deref();
+    let cloud = components.directory.own_cloud(named, &stores.queries).await;
     let cloud = cloud.map_err(|error| match config.provider {
         Some(_) => unasked(error),
         None => "no cloud can confirm that: none was detected, cloud.provider names none, and a \
