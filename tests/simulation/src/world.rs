@@ -271,16 +271,21 @@ impl World {
     }
 
     /// Lets time pass without checks. The computers after the first `servers` run only every 50 ms,
-    /// because waking hundreds at every tick would take most of the time.
+    /// because waking hundreds at every tick would take most of the time. One that still waits
+    /// for its address uses no network, and runs only as often as it looks at its cards.
     pub fn run_fleet(&mut self, servers: usize, ms: u64) {
         const CLIENT_TICK_MS: u64 = 50;
+        const WAITING_TICK_MS: u64 = 250;
         for _ in 0..ms / TICK_MS {
             self.now += TICK_MS;
             self.net.advance(self.now);
             let runs_all = self.now.is_multiple_of(CLIENT_TICK_MS);
             let count = if runs_all { usize::MAX } else { servers };
+            let runs_waiting = self.now.is_multiple_of(WAITING_TICK_MS);
             for computer in self.computers.iter_mut().take(count) {
-                computer.run(self.now);
+                if runs_waiting || !computer.picks_address || computer.agent().is_some() {
+                    computer.run(self.now);
+                }
             }
         }
     }

@@ -1,17 +1,39 @@
 //! Clients with two cards start together. Each needs a lookup to choose its address, and the API
 //! throttles every call for ten minutes. After that it has the quota of EC2.
+//!
+//! Every client is a whole agent, and has to become ready. But gossip among thousands would take
+//! nearly all of the run's time, so only the first clients stay, and the others leave once they are
+//! ready. That hides no call: a client that has a leader makes none, which the fleet's scenario checks.
+
+use std::collections::BTreeSet;
 
 use super::{OLD, STAGE_MS, add, until};
 use crate::story;
 use crate::world::World;
 
 const THROTTLED_MINUTES: u64 = 10;
-/// By then all clients have reached their longest pause, which is 320 s on average.
-const SETTLED_AFTER_MINUTES: usize = 3;
-/// A provider repeats a throttled request, so that one lookup makes up to this many calls.
-const CALLS_OF_THROTTLED_LOOKUP: usize = 6;
+/// A client's first calls are 10 s and 40 s apart on average. The next one cannot come in these minutes.
+const FIRST_MINUTES: usize = 3;
+const FIRST_CALLS: usize = 3;
+/// The calls that EC2 allows in a minute.
+const QUOTA: usize = 1_200;
+/// So many throttled clients together stay within that quota on average.
+const CLIENTS_PER_QUOTA: usize = 5_000;
+/// The calls that the servers may make in a minute.
+const SERVERS_MAX: usize = QUOTA / 20;
 /// The longest pause, and a minute to join.
 const RECOVERY_MINUTES: usize = 9;
+/// How many clients stay in the cluster.
+const STAYING: usize = 30;
+
+struct Cards {
+    world: World,
+    /// The indexes of the clients that have been ready.
+    started: BTreeSet<usize>,
+    /// The calls of the clients in each minute so far.
+    of_clients: Vec<usize>,
+    of_servers: Vec<usize>,
+}
 
 /// Runs the scenario.
 pub fn run(clients: usize) {
@@ -27,36 +49,83 @@ pub fn run(clients: usize) {
     until(&mut world, "the servers are ready", STAGE_MS, |world| {
         world.is_ready(&OLD)
     });
-
+    world.net.quota(|quota| quota.calls.clear());
     world.net.throttle(world.now + THROTTLED_MINUTES * 60_000);
     (OLD.end..all.end).for_each(|at| world.start(at));
-    let throttled: Vec<_> = (0..THROTTLED_MINUTES).map(|_| minute(&mut world)).collect();
+    let mut cards = Cards {
+        world,
+        started: BTreeSet::new(),
+        of_clients: Vec::new(),
+        of_servers: Vec::new(),
+    };
+
+    let throttled: Vec<_> = (0..THROTTLED_MINUTES).map(|_| cards.minute()).collect();
     println!("throttled: {throttled:?} calls a minute");
-    let settled = &throttled[SETTLED_AFTER_MINUTES..];
-    // One lookup in 320 s, and a third more for the jitter.
-    let budget = clients * CALLS_OF_THROTTLED_LOOKUP * settled.len() / 4;
-    if settled.iter().sum::<usize>() > budget {
-        story::fail(&format!("budget: more than {budget} calls while throttled"));
-    }
+    let (first, settled) = throttled.split_at(FIRST_MINUTES);
+    require_at_most("the first minutes", first, clients * FIRST_CALLS);
+    let budget = clients * QUOTA * settled.len() / CLIENTS_PER_QUOTA;
+    require_at_most("the other throttled minutes", settled, budget);
 
     let mut answered = Vec::new();
-    while !world.is_ready(&all) && !story::has_failed() {
+    while cards.started.len() < clients && !story::has_failed() {
         if answered.len() == RECOVERY_MINUTES {
             story::fail("not all clients are ready after their longest pause");
         }
-        answered.push(minute(&mut world));
+        answered.push(cards.minute());
     }
     println!("answered: {answered:?} calls a minute");
     // The lookup for the address also serves the join. A few clients repeat it before they know the leader.
-    if answered.iter().sum::<usize>() > clients * 3 / 2 {
-        story::fail("budget: the clients need more than one lookup each to join");
+    require_at_most("joining", &answered, clients * 3 / 2);
+    cards.check_all_calls();
+}
+
+fn require_at_most(what: &str, minutes: &[usize], budget: usize) {
+    let calls: usize = minutes.iter().sum();
+    if calls > budget {
+        story::fail(&format!("budget: {what}: {calls} calls of {budget}"));
     }
 }
 
-/// Lets a minute pass, and returns the number of the clients' calls.
-fn minute(world: &mut World) -> usize {
-    world.run_fleet(OLD.end, 60_000);
-    let servers = world.servers('x');
-    let callers = world.net.quota(|quota| std::mem::take(&mut quota.calls));
-    callers.iter().filter(|ip| !servers.contains(ip)).count()
+impl Cards {
+    /// Lets a minute pass, and returns the number of the clients' calls.
+    fn minute(&mut self) -> usize {
+        for _second in 0..60 {
+            self.world.run_fleet(OLD.end, 1_000);
+            self.note_ready_clients();
+        }
+        let (net, servers) = (&self.world.net, self.world.servers('x'));
+        let callers = net.quota(|quota| std::mem::take(&mut quota.calls));
+        let of_clients = callers.iter().filter(|ip| !servers.contains(ip)).count();
+        self.of_clients.push(of_clients);
+        self.of_servers.push(callers.len() - of_clients);
+        of_clients
+    }
+
+    fn note_ready_clients(&mut self) {
+        for (at, client) in self.world.computers.iter_mut().enumerate().skip(OLD.end) {
+            if client.has_exited() {
+                client.kill();
+            } else if client.is_ready() && self.started.insert(at) && self.started.len() > STAYING {
+                client.leave();
+            }
+        }
+    }
+
+    /// No client knows the size of the fleet, so the quota cannot bound their first calls. Those are over
+    /// after 75 s.
+    fn check_all_calls(&self) {
+        println!("servers: {:?} calls a minute", self.of_servers);
+        if self.of_servers.iter().any(|calls| *calls > SERVERS_MAX) {
+            story::fail("budget: the servers call too often");
+        }
+        let minutes = self.of_clients.iter().zip(&self.of_servers);
+        let later = minutes.skip(2).map(|(clients, servers)| clients + servers);
+        let most = later.max().unwrap_or_default();
+        require_at_most("the busiest minute", &[most], QUOTA);
+        println!(
+            "{} clients with two cards started against a throttling cloud; from the third minute on, \
+             all agents together made at most {most} of {QUOTA} calls a minute",
+            self.started.len()
+        );
+    }
 }
