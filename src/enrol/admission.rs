@@ -166,7 +166,8 @@ impl Issuer {
                     challenge: HEXLOWER.encode(challenge),
                     name: name.to_owned(),
                 };
-                self.verify_anywhere(server, proof).await?
+                let verdict = self.verify_anywhere(server, proof).await;
+                verdict.map_err(|denial| self.with_time_to_return(denial))?
             }
             Proof::IntroToken(jwt) if !is_renewal => policy.rules.check_intro(jwt, name).await?,
             Proof::IntroToken(_) | Proof::Key => return Ok(Err(Refusal::NoToken)),

@@ -1,4 +1,4 @@
-//! The pace of what an enrolled client asks of the servers.
+//! The pace of what clients ask of the servers.
 
 use std::time::Duration;
 
@@ -14,6 +14,9 @@ const SPREAD: FleetInterval = FleetInterval {
     least: FIRST,
     per_second: 100,
 };
+/// The least pause of a client that the leader sends away, and the time between two that return.
+const RETURN_MIN: Duration = Duration::from_secs(2);
+const RETURN_SPACING: Duration = Duration::from_millis(20);
 
 /// The time of the next attempt, and the pauses after that.
 #[derive(Debug)]
@@ -57,9 +60,37 @@ impl Backoff {
     }
 }
 
+/// Tells clients whose proof cannot be verified when to come back. A new client does not know the size
+/// of the fleet, so the leader spreads their returns.
+#[derive(Debug, Default)]
+pub(super) struct Returns {
+    latest: Option<Instant>,
+}
+
+impl Returns {
+    /// The pause of one more client.
+    pub(super) fn next_pause(&mut self) -> Duration {
+        let now = Instant::now();
+        let ahead = self.latest.map_or_default(|at| at.duration_since(now));
+        let pause = (ahead + RETURN_SPACING).clamp(RETURN_MIN, LONGEST);
+        self.latest = Some(now + pause);
+        pause
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn clients_that_are_sent_away_return_fifty_a_second_and_within_a_minute() {
+        let mut returns = Returns::default();
+        let pauses: Vec<_> = (0..10_000).map(|_| returns.next_pause()).collect();
+        let seconds = [0, 50, 2_000, 9_999].map(|at| pauses[at].as_secs());
+        assert_eq!(seconds, [2, 3, 42, 60]);
+        tokio::time::advance(LONGEST).await;
+        assert_eq!(returns.next_pause(), RETURN_MIN);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn small_fleet_acts_at_once_and_a_large_one_stays_within_its_budget() {

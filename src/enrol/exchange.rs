@@ -56,7 +56,7 @@ pub struct JoinFailure {
     pub remedy: Option<Box<str>>,
     /// The name under which a rule would admit this machine.
     pub(super) offered_name: Option<Box<NodeName>>,
-    /// When the leader will read its list of machines again, if the outcome depends on that.
+    /// When the leader wants this machine to come back.
     pub retry_after: Option<Duration>,
 }
 
@@ -173,7 +173,7 @@ impl Client {
             if applicant.token.is_ok()
                 && matches!(
                     failure.reason,
-                    Reason::Credentials | Reason::DiscoveryFailed
+                    Reason::Credentials | Reason::DiscoveryFailed | Reason::Throttled
                 )
             {
                 return Err(failure);
@@ -232,6 +232,9 @@ impl Client {
             }
             Response::Redirect(_) | Response::NoLeader | Response::Pending => {
                 JoinFailure::new(Reason::NoLeader, "the servers have no leader")
+            }
+            Response::Unavailable(reason) if reply.is_throttled => {
+                JoinFailure::new(Reason::Throttled, reason)
             }
             Response::Unavailable(reason) => JoinFailure::new(Reason::DiscoveryFailed, reason),
             Response::OtherName(name, reason) => {

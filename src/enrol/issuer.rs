@@ -24,6 +24,7 @@ use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::backoff::Returns;
 use super::decide::Origin;
 use super::duties::Records;
 use super::majority::{Comparison, Digests};
@@ -95,6 +96,7 @@ pub struct Issuer {
     pub(super) directory: Directory,
     connections: Semaphore,
     next_turn: Mutex<Instant>,
+    pub(super) returns: Mutex<Returns>,
     /// Held while links between CAs are added, so that concurrent enrolments add each once.
     pub(super) ca_turn: tokio::sync::Mutex<()>,
     /// Held while a group is changed, so that no change overwrites another.
@@ -148,6 +150,7 @@ impl Issuer {
             tls,
             connections: Semaphore::new(CONNECTIONS_MAX),
             next_turn: Mutex::new(Instant::now()),
+            returns: Mutex::default(),
             ca_turn: tokio::sync::Mutex::default(),
             group_turn: tokio::sync::Mutex::default(),
             refusals: Mutex::default(),
@@ -354,15 +357,19 @@ impl Issuer {
         if !denial.is_waiting && origin != (Origin::Predecessor { may_follow: false }) {
             self.note_denial(request, caller, &denial);
         }
+        let is_throttled = matches!(denial.failure, Failure::Throttled(_));
         let response = match (denial.failure, denial.other_name) {
             (Failure::Refused(reason), Some(name)) => Response::OtherName(name, reason),
             (Failure::Refused(reason), None) => Response::Refused(reason),
             (Failure::Unavailable(_), _) if denial.lacks_quorum => Response::NoLeader,
-            (Failure::Unavailable(reason), _) => Response::Unavailable(reason),
+            (Failure::Unavailable(reason) | Failure::Throttled(reason), _) => {
+                Response::Unavailable(reason)
+            }
         };
         Reply {
             remedy: denial.remedy,
             retry_after: denial.retry_after,
+            is_throttled,
             ..response.into()
         }
     }

@@ -32,7 +32,7 @@ impl Issuer {
         policy.rules.check_platform(proof, challenge, name).await
     }
 
-    /// Asks one other server at most, so an outage of the platform no more than doubles the calls.
+    /// Asks one other server at most, and none if the platform throttles, because they share its quota.
     pub(super) async fn verify_anywhere(
         &self,
         server: &impl Server,
@@ -64,6 +64,13 @@ impl Issuer {
             warn!(target: "agent.server", error, "cannot reach the platform, so another server verifies proofs");
         }
         theirs
+    }
+
+    pub(super) fn with_time_to_return(&self, mut denial: Denial) -> Denial {
+        if !denial.failure.is_refusal() {
+            denial.retry_after = Some(lock(&self.returns).next_pause());
+        }
+        denial
     }
 
     /// A server with other rules must admit nobody whom this one would refuse.

@@ -16,6 +16,8 @@ use super::message::{Caller, Proof, Request, TokenFault};
 use super::rules::{Denial, refused};
 
 const RELOAD: &str = "and run `quorate reload` on each. The client keeps trying.";
+pub(super) const THROTTLED: &str = "Nothing has to be repaired. The cloud limits the calls of the servers, \
+    which slow down, and the client asks again. If it lasts, look for other programs that use up that quota.";
 const NEW_JOIN_TOKEN: &str = "a new join token from `quorate secure-join token create`";
 
 /// Refuses a request, with the remedy for the way in which that client enrols.
@@ -359,6 +361,9 @@ pub(super) fn rename(name: &str, admitted: &str) -> String {
 
 /// Refuses an identity because its platform does not answer.
 pub(super) fn unverified(platform: Platform, failure: Failure) -> Denial {
+    if matches!(failure, Failure::Throttled(_)) {
+        return Denial::from(failure).with_remedy(THROTTLED);
+    }
     let verifier = match platform {
         Platform::Aws => {
             "AWS STS, for which a network without IPv4 needs `AWS_USE_DUALSTACK_ENDPOINT=true`"

@@ -42,9 +42,11 @@ pub(super) struct Reply {
     pub(super) remedy: Option<String>,
     /// What a provider's list says about the admitted machine.
     pub(super) machine: Option<ListedMachine>,
-    /// The time until the leader reads that list again.
+    /// When to come back, because the leader waits for a provider or a platform.
     pub(super) retry_after: Option<Duration>,
     pub(super) details: Option<Details>,
+    /// Whether [`Response::Unavailable`] is due to a cloud that throttles the servers.
+    pub(super) is_throttled: bool,
 }
 
 /// What an admitted node stores beside its [`Grant`], whose format is released.
@@ -65,6 +67,7 @@ impl Reply {
             machine: take_addition(&mut rest).flatten(),
             retry_after: take_addition(&mut rest).flatten(),
             details: take_addition(&mut rest).flatten(),
+            is_throttled: take_addition(&mut rest).unwrap_or_default(),
         })
     }
 }
@@ -77,6 +80,7 @@ impl From<Response> for Reply {
             machine: None,
             retry_after: None,
             details: None,
+            is_throttled: false,
         }
     }
 }
@@ -144,11 +148,12 @@ mod tests {
                 method: Some(Method::JoinToken),
                 ca_links: vec![vec![7]],
             }),
+            is_throttled: true,
         };
         let bytes = postcard::to_stdvec(&reply).unwrap();
         assert_eq!(
             bytes,
-            b"\x04\x01a\x01\x01b\x01\x01p\x01i\x01z\x01\x04\0\x01\x01\x01\x01\x01\x07"
+            b"\x04\x01a\x01\x01b\x01\x01p\x01i\x01z\x01\x04\0\x01\x01\x01\x01\x01\x07\x01"
         );
         assert_eq!(Reply::decode(&bytes).unwrap().machine, reply.machine);
         assert_eq!(Reply::decode(&bytes[..6]).unwrap().remedy, reply.remedy);

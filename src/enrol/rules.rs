@@ -38,7 +38,7 @@ pub(super) struct Denial {
     /// Whether nothing is wrong, and the joiner only waits for the next list of its group.
     #[serde(skip)]
     pub(super) is_waiting: bool,
-    /// The time until that list.
+    /// When the joiner should come back.
     #[serde(skip)]
     pub(super) retry_after: Option<Duration>,
 }
@@ -215,7 +215,7 @@ impl Rules {
             let identity = match claims.and_then(|claims| Identity::new(platform, claims)) {
                 Ok(identity) => identity,
                 Err(failure) => {
-                    if matches!(failure, Failure::Unavailable(_)) {
+                    if !failure.is_refusal() {
                         unavailable = Some(remedy::unverified(platform, failure));
                     } else if mismatches.is_empty() {
                         denial = failure.into();

@@ -1,9 +1,11 @@
-//! Sends the requests of the verifiers: limited in time and size, and without redirects.
+//! Sends the requests of the verifiers: limited in time, size and pace, and without redirects.
 
 use std::error::Error;
-use std::sync::Arc;
+use std::fmt::Display;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_base::host::lock;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Request, StatusCode, Url};
 use rustls::pki_types::CertificateDer;
@@ -12,6 +14,7 @@ use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
+use super::outages::Outages;
 use super::{Failure, Invalid};
 
 /// How long one request may take. A login makes at most two.
@@ -24,6 +27,7 @@ pub(super) struct Fetcher {
     /// `None` stands for the roots of the operating system.
     roots: Option<RootCertStore>,
     client: OnceCell<Client>,
+    outages: Mutex<Outages>,
 }
 
 /// Parses the URL in the setting `name`. The error omits the text, which may hold a password.
@@ -44,6 +48,7 @@ impl Fetcher {
         Ok(Self {
             roots: Some(roots).filter(|roots| !roots.is_empty()),
             client: OnceCell::new(),
+            outages: Mutex::default(),
         })
     }
 
@@ -72,8 +77,27 @@ impl Fetcher {
         Ok(builder.build()?)
     }
 
-    /// Returns the status and body of the response.
-    pub(super) async fn send(&self, request: Request) -> Result<(StatusCode, Vec<u8>), Failure> {
+    /// Sends a request unless its host has an outage, and lets `read` judge the status and the body.
+    pub(super) async fn send<T>(
+        &self,
+        request: Request,
+        read: impl FnOnce(StatusCode, Vec<u8>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let url = request.url().clone();
+        let origin = url.origin().ascii_serialization();
+        lock(&self.outages).take_turn(&origin)?;
+        let result = match self.exchange(request).await {
+            Ok((status @ StatusCode::TOO_MANY_REQUESTS, _)) => {
+                Err(throttled(&url, format_args!("status {status}")))
+            }
+            Ok((status, body)) => read(status, body),
+            Err(failure) => Err(failure),
+        };
+        lock(&self.outages).note(origin, result.as_ref().err());
+        result
+    }
+
+    async fn exchange(&self, request: Request) -> Result<(StatusCode, Vec<u8>), Failure> {
         let url = request.url().clone();
         let failed = |error: &(dyn Error + 'static)| {
             unavailable(&url, quorate_base::types::root_cause(error))
@@ -95,16 +119,26 @@ impl Fetcher {
     /// Returns the JSON of a successful response.
     pub(super) async fn json(&self, request: Request) -> Result<Value, Failure> {
         let url = request.url().clone();
-        let (status, body) = self.send(request).await?;
-        if !status.is_success() {
-            return Err(unavailable(&url, format_args!("status {status}")));
-        }
-        serde_json::from_slice(&body).map_err(|_quotes_it| unavailable(&url, "invalid JSON"))
+        let read = |status: StatusCode, body: Vec<u8>| {
+            if !status.is_success() {
+                return Err(unavailable(&url, format_args!("status {status}")));
+            }
+            serde_json::from_slice(&body).map_err(|_quotes_it| unavailable(&url, "invalid JSON"))
+        };
+        self.send(request, read).await
     }
 }
 
+pub(super) fn unavailable(url: &Url, reason: impl Display) -> Failure {
+    Failure::Unavailable(describe(url, reason))
+}
+
+pub(super) fn throttled(url: &Url, reason: impl Display) -> Failure {
+    Failure::Throttled(describe(url, reason))
+}
+
 /// Names only the origin: other parts of a URL may be secret.
-pub(super) fn unavailable(url: &Url, reason: impl std::fmt::Display) -> Failure {
+fn describe(url: &Url, reason: impl Display) -> String {
     let origin = url.origin().ascii_serialization();
-    Failure::Unavailable(format!("verify the identity at {origin}: {reason}"))
+    format!("verify the identity at {origin}: {reason}")
 }

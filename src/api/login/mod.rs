@@ -10,6 +10,7 @@ mod claims;
 mod fetch;
 mod jwt;
 mod kubernetes;
+mod outages;
 #[cfg(test)]
 mod tests;
 
@@ -35,6 +36,16 @@ pub enum Failure {
     /// The service that verifies the proof gave no usable response. A retry may succeed.
     #[error("{0}")]
     Unavailable(String),
+    /// That service asks its callers to slow down.
+    #[error("{0}")]
+    Throttled(String),
+}
+
+impl Failure {
+    /// Whether the proof itself is the problem.
+    pub const fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused(_))
+    }
 }
 
 fn refused(reason: impl Into<String>) -> Failure {

@@ -104,6 +104,43 @@ async fn client_proves_the_role_of_its_pod_or_instance_and_never_a_user() {
     }
 }
 
+#[tokio::test]
+async fn client_reports_a_throttling_sts_and_enrols_once_it_answers() {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use axum::http::StatusCode;
+
+    let throttles = std::sync::Arc::new(AtomicBool::new(true));
+    let flag = std::sync::Arc::clone(&throttles);
+    let handler = move |headers: HeaderMap| async move {
+        if flag.load(Ordering::SeqCst) {
+            let error = "<ErrorResponse><Error><Code>Throttling</Code></Error></ErrorResponse>";
+            return (StatusCode::BAD_REQUEST, error.to_owned());
+        }
+        (StatusCode::OK, caller(&headers))
+    };
+    let (sts, metadata) = (
+        serve(axum::Router::new().fallback(handler)).await,
+        aws().await,
+    );
+    let rule = format!(
+        "secure_join {{ rules {{ platform = \"aws\" account = \"123456789012\" role = \"host\" \
+         partition = \"aws-eusc\" sts_endpoint = \"{sts}\" }} }}"
+    );
+    let cluster = Secured::start(World::new(), 1, &rule).await;
+    let settings = "-hcl=secure_join { enabled = true platform = \"aws\" }";
+    let variables = env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata);
+    let client = cluster.client(2, &[&cluster.trust(), settings], variables);
+    says(&client, "throttled", "status 400 Throttling").await;
+    eventually("the client advises no repair", || async {
+        let (_, why) = client.try_get("/v1/agent/why").await?;
+        (why.contains("Nothing has to be repaired") && !why.contains("DUALSTACK")).then_some(())
+    })
+    .await;
+    throttles.store(false, Ordering::SeqCst);
+    cluster.admits(&client, "n2").await;
+}
+
 /// Serves STS. A key's id is the name of its session.
 #[cfg(feature = "aws")]
 async fn sts() -> String {

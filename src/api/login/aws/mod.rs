@@ -8,7 +8,7 @@ use quorate_base::host::Environment;
 use quorate_base::types::{Loose, aws_domain};
 use reqwest::{Method, Request, StatusCode, Url};
 
-use super::fetch::{self, Fetcher, unavailable};
+use super::fetch::{self, Fetcher, throttled, unavailable};
 use super::{Claims, Failure, Invalid, refused};
 use signed::Signed;
 use xml::Document;
@@ -90,7 +90,7 @@ impl Aws {
             .or_else(regional)
             .ok_or_else(|| refused("the region is invalid"))?;
         let request = self.routed(Request::new(Method::GET, url));
-        self.fetcher.send(request).await.map(drop)
+        self.fetcher.send(request, |_status, _body| Ok(())).await
     }
 
     fn routed(&self, mut request: Request) -> Request {
@@ -177,21 +177,27 @@ impl Aws {
 
 async fn send(fetcher: &Fetcher, request: Request) -> Result<Document, Failure> {
     let url = request.url().clone();
-    let (status, body) = fetcher.send(request).await?;
-    let document = Document::parse(&body);
+    let read = |status, body: Vec<u8>| read_response(&url, status, &body);
+    fetcher.send(request, read).await
+}
+
+fn read_response(url: &Url, status: StatusCode, body: &[u8]) -> Result<Document, Failure> {
+    let document = Document::parse(body);
     if status == StatusCode::OK {
-        return document.ok_or_else(|| unavailable(&url, "invalid XML"));
+        return document.ok_or_else(|| unavailable(url, "invalid XML"));
     }
     // The message of an error may quote the request, so only the code is shown.
     let code = document.as_ref();
     let code = code.and_then(|it| it.one("ErrorResponse/Error/Code"));
     let code = code.filter(|code| code.len() < 64).unwrap_or_default();
     let reason = format!("status {} {code}", status.as_u16());
-    let is_throttled = status == StatusCode::TOO_MANY_REQUESTS || code.starts_with("Throttl");
-    if status.is_client_error() && !is_throttled {
-        return Err(refused(format!("AWS rejects the request: {reason}")));
-    }
-    Err(unavailable(&url, reason))
+    Err(if code.starts_with("Throttl") {
+        throttled(url, reason)
+    } else if status.is_client_error() {
+        refused(format!("AWS rejects the request: {reason}"))
+    } else {
+        unavailable(url, reason)
+    })
 }
 
 /// Sets the claims that STS gives, and returns the ARN of the user or role.

@@ -108,12 +108,14 @@ impl Trust {
 
     async fn download(&self, url: Url) -> Result<CertificateDer<'static>, Failure> {
         let request = Request::new(Method::GET, url.clone());
-        let (status, body) = self.fetcher.send(request).await?;
-        if X509Certificate::from_der(&body).is_err() {
-            let reason = format!("status {status}, and no certificate of an intermediate CA");
-            return Err(unavailable(&url, reason));
-        }
-        Ok(body.into())
+        let read = |status, body: Vec<u8>| {
+            if X509Certificate::from_der(&body).is_err() {
+                let reason = format!("status {status}, and no certificate of an intermediate CA");
+                return Err(unavailable(&url, reason));
+            }
+            Ok(CertificateDer::from(body))
+        };
+        self.fetcher.send(request, read).await
     }
 }
 

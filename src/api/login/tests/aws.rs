@@ -211,3 +211,10 @@ async fn refusal_names_a_wrong_clock_in_the_european_sovereign_cloud_too() {
     let (_, headers, _) = sts.received.lock().unwrap().remove(0);
     assert_eq!(headers["host"], "sts.eusc-de-east-1.amazonaws.eu");
 }
+
+#[tokio::test]
+async fn throttling_sts_is_spared() {
+    let error = "<ErrorResponse><Error><Code>Throttling</Code></Error></ErrorResponse>";
+    let sts = Mock::start(move |_, _| (400, error.to_owned())).await;
+    assert_spared(&sts, &verifier(&sts), &bearer(&sts.url, BODY, &[])).await;
+}

@@ -251,3 +251,11 @@ async fn rsa_signatures_verify_with_pem_and_jwk() {
         }
     }
 }
+
+#[tokio::test]
+async fn throttling_issuer_is_spared() {
+    let server = Mock::start(|_, _| (429, String::new())).await;
+    let config = json!({"JWKSURL": server.url, "BoundAudiences": "quorate"});
+    let verifier = Verifier::new("jwt", &config).unwrap();
+    assert_spared(&server, &verifier, &Issuer::new().token("k", &json!({}))).await;
+}

@@ -73,3 +73,12 @@ async fn review_that_confirms_another_audience_is_refused_for_enrolment() {
         assert_refused(verify(audiences).await, "another audience");
     }
 }
+
+#[tokio::test]
+async fn throttling_api_server_is_spared() {
+    let server = Mock::start(|_, _| (429, String::new())).await;
+    let ca = rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap();
+    let config = json!({"Host": server.url, "CACert": ca.cert.pem(), "ServiceAccountJWT": "r.e.v"});
+    let verifier = Verifier::new("kubernetes", &config).unwrap();
+    assert_spared(&server, &verifier, "a.b.c").await;
+}

@@ -49,6 +49,17 @@ impl Mock {
     }
 }
 
+/// Every caller learns that `server` throttles, which gets three requests, and then at most one a second.
+async fn assert_spared(server: &Mock, verifier: &Verifier, bearer: &str) {
+    let began = std::time::Instant::now();
+    for _ in 0..200 {
+        let result = verifier.verify(bearer, None).await;
+        assert!(matches!(result, Err(Failure::Throttled(_))), "{result:?}");
+    }
+    let most = 3 + usize::try_from(began.elapsed().as_secs()).unwrap();
+    assert!((1..=most).contains(&server.count()), "{}", server.count());
+}
+
 #[track_caller]
 fn assert_refused(result: Result<Claims, Failure>, words: &str) {
     match result {

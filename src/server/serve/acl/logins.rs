@@ -82,7 +82,9 @@ impl Logins {
             .map_err(|failure| {
                 NodeError::Failed(match failure {
                     Failure::Refused(why) => format!("{DENIED}: {why}"),
-                    Failure::Unavailable(why) => format!("cannot verify the login: {why}"),
+                    Failure::Unavailable(why) | Failure::Throttled(why) => {
+                        format!("cannot verify the login: {why}")
+                    }
                 })
             })?;
         let links = bind_all(acls, &object.id, &claims, datacenter);
