@@ -16,6 +16,7 @@ use super::select::mismatch;
 use super::selection::Data;
 use super::upstream::Upstream;
 use super::wan::{FailedOver, Failover, Wan};
+use super::warnings::Failures;
 use super::{
     AccessControl, ApiCaller, Consistency, Node, NodeError, Reading, RecentLookups, Resolution,
     Slots, Workers,
@@ -43,6 +44,7 @@ pub struct Reader {
     slots: Slots,
     lookups: RecentLookups,
     cache: Arc<Cache>,
+    failures: Arc<Failures>,
 }
 
 impl fmt::Debug for Reader {
@@ -60,6 +62,7 @@ impl Reader {
             node,
             slots: Slots::default(),
             cache: Arc::default(),
+            failures: Arc::default(),
         }
     }
 
@@ -131,6 +134,11 @@ impl Reader {
     /// Tells a server about a change by [`Self::sender`], for its audit log.
     pub async fn audit(&self, change: super::audit::AgentChange) -> Result<(), NodeError> {
         self.node.audit(self.caller.clone(), change).await
+    }
+
+    /// Where the agent's interfaces count the requests that fail.
+    pub const fn failures(&self) -> &Arc<Failures> {
+        &self.failures
     }
 
     /// The warning about cached results that cannot be refreshed, if there are any.

@@ -295,6 +295,11 @@ impl Responder {
             } else if error.kind() == ErrorKind::UnknownToken {
                 ResponseCode::Refused
             } else {
+                // Limits and ACLs have warnings of their own.
+                if !error.is_limit() && !error.is_refusal() {
+                    let failures = reader.failures();
+                    failures.count(error.kind(), "a DNS lookup", &error);
+                }
                 ResponseCode::ServFail
             }
         })

@@ -227,26 +227,17 @@ pub(crate) fn serve(
             drop(one.socket);
         });
     }
-    for (code, events) in [
-        (WarningCode::RequestsRefused, api.refusals()),
-        (WarningCode::RequestsFailing, api.failures()),
-    ] {
-        let warnings = components.why.warnings.clone();
-        tasks.spawn("http warnings", warn_of(code, events, warnings));
-    }
+    let warnings = components.why.warnings.clone();
+    tasks.spawn("http warnings", warn_of_limits(api.refusals(), warnings));
     tasks.spawn("watches", watches::run(api.clone(), Arc::clone(components)));
     (api, first)
 }
 
-async fn warn_of(
-    code: WarningCode,
-    mut events: watch::Receiver<Option<Warning>>,
-    warnings: Warnings,
-) {
+async fn warn_of_limits(mut events: watch::Receiver<Option<Warning>>, warnings: Warnings) {
     while events.changed().await.is_ok() {
         let latest = events.borrow().clone();
         if let Some(latest) = latest {
-            warnings.note(code, latest);
+            warnings.note(WarningCode::RequestsRefused, latest);
         }
     }
 }

@@ -103,7 +103,8 @@ async fn evaluate(components: &Components, reader: &Reader) {
             warnings.set(Code::ServerNotListed, joining::not_listed(components));
         }
         warnings.set(Code::RiskySetup, risks::note(components, volatile.as_ref()));
-        warnings.set(Code::RequestsFailing, reader.cache_warning());
+        let failing = Warning::joined([reader.failures().warning(), reader.cache_warning()]);
+        warnings.set(Code::RequestsFailing, failing);
         if let Some(local) = components.router.local() {
             for (code, warning) in local.replica().warnings() {
                 warnings.set(code, warning);

@@ -1,8 +1,10 @@
 //! The agent's current warnings. Tasks tell it what they observe, and it applies the times in the
 //! table of [`WarningCode`]. A task that cannot tell says nothing, so the last verdict stands.
 
+mod failures;
 mod readiness;
 
+pub use failures::Failures;
 pub use readiness::{LIVE_WITHIN, SETTLING_TIME, is_settling, log_readiness};
 
 use std::collections::BTreeMap;

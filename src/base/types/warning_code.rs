@@ -114,7 +114,7 @@ codes! {
         StateFilledBy, "state-filled-by", While, "The named callers or keys fill the state. Stop that program, or limit its rate.";
         ServerLacksMemory, "server-lacks-memory", While, "A server is too small for the [quota](quota.md), or has lowered the default one. Add memory, or set a lower quota.";
         RequestsRefused, "requests-refused", For(60), "A limit has refused requests, connections or DNS lookups. Stop the program that exceeds it, or raise it; see `quorate operator limits show`.";
-        RequestsFailing, "requests-failing", For(30), "Requests to the HTTP API, or the refresh of cached results, have failed with the quoted error for 20 s or more.";
+        RequestsFailing, "requests-failing", For(30), "HTTP requests, DNS lookups or the refresh of cached results have failed with the quoted error for 20 s or more.";
         NodeNameHeld, "node-name-held", While, "The catalog still lists an earlier node under this agent's name. The leader removes that node once its sessions have ended, or its machine is gone.";
         SyncRefused, "sync-refused", While, "The servers refuse a service or check of this agent. Remove the named cause.";
         RecursorsSilent, "recursors-silent", While, "No recursor has answered the last three queries. Correct `recursors`, or the firewall.";

@@ -28,7 +28,6 @@ use crate::server::administrator::Administrator;
 use crate::server::compression;
 use crate::server::csrf::{reject_cross_origin, reject_rebound};
 use crate::server::endpoints::Endpoint;
-use crate::server::failures::Failures;
 use crate::server::listener::Origin;
 use crate::server::path::{clean, route};
 use crate::server::reply::{Refusal, Reply};
@@ -82,7 +81,6 @@ pub(crate) struct Shared {
     pub(crate) rules: Rules,
     /// Which user events this agent lists.
     pub(crate) events: EventHorizon,
-    pub(super) failures: Failures,
     page: Page,
     reporter: Arc<Reporter>,
     /// Cancelled when the agent is about to stop.
@@ -99,7 +97,6 @@ impl Context {
             events: EventHorizon::new(node.now_ms()),
             own,
             restoring: Arc::default(),
-            failures: Failures::default(),
             reporter: Reporter::new(),
             stopping,
         });
@@ -274,9 +271,14 @@ fn serve(
         }
         Err(refusal) => ready(Err(refusal)).boxed(),
     };
-    let shared = Arc::clone(&context.shared);
+    let failures = Arc::clone(context.reader.failures());
     let refuse = move |refusal: Refusal| {
-        shared.failures.count(&refusal, endpoint.path, origin);
+        // Other statuses, such as 400 and 404, are ordinary answers, or have a warning about limits.
+        if refusal.is_failure() || refusal.kind.is_refusal() {
+            let caller = origin.0.map_or_default(|ip| format!(" from {ip}"));
+            let request = format_args!("one to {}{caller}", endpoint.path);
+            failures.count(refusal.kind, request, &refusal);
+        }
         // Log only the path, because the query string may contain a secret `?token`.
         debug!(%method, path, error = %refusal, "http request refused");
         refusal.into_response()

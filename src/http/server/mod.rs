@@ -13,7 +13,6 @@ pub(super) mod csrf;
 pub(super) mod endpoint;
 pub(super) mod endpoints;
 mod escape;
-mod failures;
 pub(super) mod in_process;
 pub(super) mod listener;
 pub(super) mod path;
@@ -108,11 +107,6 @@ impl Api {
     /// Changes whenever a connection meets a limit, and tells which.
     pub fn refusals(&self) -> watch::Receiver<Option<Warning>> {
         self.slots.refusals.subscribe()
-    }
-
-    /// Changes with each failed request whose kind of error persists, and quotes such an error.
-    pub fn failures(&self) -> watch::Receiver<Option<Warning>> {
-        self.context.failures.warning.subscribe()
     }
 
     /// Serves the HTTP API on `listener` until `stop` is ready.
