@@ -380,6 +380,13 @@ impl Authorizer {
         !self.denied.contains(&resource) && (is_covered || self.allows_by_default(resource))
     }
 
+    /// Whether anything at all can be written.
+    pub fn writes_anything(&self) -> bool {
+        let by_default = |resource| self.allows(resource, Level::Write, "");
+        self.rules.iter().any(|rule| rule.level == Level::Write)
+            || Resource::ALL.into_iter().any(by_default)
+    }
+
     /// Requires that at least one name of a resource can be read.
     pub fn require_any(&self, resource: Resource) -> Result<(), Denial> {
         let mut rules = self.rules(resource).into_iter().flatten();

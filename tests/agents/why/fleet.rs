@@ -476,7 +476,9 @@ async fn dangerous_settings_are_noted() {
         "{shown}"
     );
 
-    let policy = r#"{"Policies": [{"Name": "global-management"}]}"#;
+    let rules = r#"{"Name": "app", "Rules": "key_prefix \"app/\" { policy = \"write\" }"}"#;
+    assert_eq!(server.put("/v1/acl/policy?token=root", rules).await.0, 200);
+    let policy = r#"{"Policies": [{"Name": "app"}]}"#;
     let anonymous = "/v1/acl/token/00000000-0000-0000-0000-000000000002?token=root";
     assert_eq!(server.put(anonymous, policy).await.0, 200);
     let second = world.agent(2, &["-server", acl, SOON]);

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_base::acl::{ApiCaller, DefaultPolicy, Level, Resource};
+use quorate_base::acl::{ApiCaller, DefaultPolicy};
 use quorate_base::types::Warning;
 
 use crate::components::Components;
@@ -51,15 +51,7 @@ fn anonymous_writes(components: &Components) -> Option<Warning> {
         .local()
         .filter(|local| denies && local.is_leader())?;
     let rights = local.guard().stored_rights(&ApiCaller::default()).ok()?;
-    let resources = [
-        Resource::Acl,
-        Resource::Operator,
-        Resource::Key,
-        Resource::Node,
-        Resource::Service,
-    ];
-    let may_write = |resource| rights.allows(resource, Level::Write, "");
-    (rights.is_enforced() && resources.into_iter().any(may_write)).then(|| {
+    (rights.is_enforced() && rights.writes_anything()).then(|| {
         Warning::new(
             "the anonymous token may write, so anybody who reaches an agent's API may",
             "Take that policy off the token; `quorate acl token read -accessor-id=anonymous` shows \
