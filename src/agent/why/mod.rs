@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::warnings::TICK;
-use quorate_autojoin::why::{Problem, Readiness, diagnose};
+use quorate_autojoin::why::{Readiness, diagnose};
 use quorate_base::datadir::Reset;
 use quorate_base::host::every;
 use quorate_base::types::{Reason, WarningCode};
@@ -40,6 +40,7 @@ pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
     let mut gatherer = Gatherer::new(&components);
     let mut arrival = components.raft().cloned().map(arrival::Arrival::new);
     let mut events = Events::new(&components);
+    let reset_command = components.dir.path().map(|dir| Reset::of(dir).command());
     // A ready agent polls only to notice that the leader's server port has stopped responding.
     let mut tick = every(TICK);
     loop {
@@ -54,10 +55,8 @@ pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
         facts.awaited = arrival
             .as_mut()
             .and_then(|arrival| arrival.awaited(&components.gossip.servers()));
-        let mut diagnosis = diagnose(&facts);
-        for finding in &mut diagnosis.findings {
-            name_data_dir(&mut finding.problem, components.dir.reset_advice());
-        }
+        facts.reset_command.clone_from(&reset_command);
+        let diagnosis = diagnose(&facts);
         let stall = facts.stall_warning();
         warnings.set(WarningCode::ReplicationStalled, stall);
         publish(&components.why.findings, diagnosis.findings);
@@ -70,19 +69,6 @@ pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
             _ = tick.tick(), if is_ready => {}
             () = sleep(POLL_INTERVAL), if !is_ready => {}
         }
-    }
-}
-
-/// The general advice of a reason code knows no paths, but the command has to work as it is printed.
-fn name_data_dir(problem: &mut Problem, reset: Reset<'_>) {
-    // The copy may be the other agent. A copy that ends prints its own command.
-    if problem.said.reason == Reason::NodeIdConflict && problem.remedy.is_none() {
-        return;
-    }
-    let general = problem.advice();
-    let own = general.replace(&Reset::ELSEWHERE.command(), &reset.command());
-    if own != general {
-        problem.remedy = Some(own);
     }
 }
 

@@ -118,6 +118,8 @@ pub struct Facts {
     pub is_store_empty: bool,
     /// How this client's last enrolment has failed.
     pub enrolment: Option<Reason>,
+    /// The command that resets this agent, with its data directory.
+    pub reset_command: Option<String>,
     /// What the agent's other tasks have observed.
     pub warnings: BTreeMap<WarningCode, Warning>,
 }

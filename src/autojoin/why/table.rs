@@ -1,6 +1,6 @@
 //! The ordered table of checks, and the loop that runs it.
 
-use quorate_base::types::Reason;
+use quorate_base::types::{Reason, WarningCode};
 
 use super::checks::{bootstrap, cluster, credentials, discovery, machine, network, replication};
 use super::finding::Outcome;
@@ -123,7 +123,7 @@ pub fn diagnose(facts: &Facts) -> Diagnosis {
         let is_unknown = matches!(outcome, Outcome::Unknown(_));
         let problem = match outcome {
             Outcome::Passed => continue,
-            Outcome::Failed(problem) => problem,
+            Outcome::Failed(problem) => with_reset_command(problem, facts),
             Outcome::Unknown(said) => Problem::new(said),
         };
         let has_code = |earlier: &Finding| earlier.problem.said.reason == problem.said.reason;
@@ -141,4 +141,25 @@ pub fn diagnose(facts: &Facts) -> Diagnosis {
         (None, None) => Readiness::plain(Reason::Looking),
     };
     Diagnosis { said, findings }
+}
+
+/// Advice that is general, or comes from another machine, knows no paths. The command has to work as
+/// it is printed.
+fn with_reset_command(mut problem: Problem, facts: &Facts) -> Problem {
+    let may_need_reset = match problem.said.reason {
+        // Unless the raft id proves it, the copy may be the other agent.
+        Reason::NodeIdConflict => problem.cause == Some(WarningCode::RaftIdConflict),
+        Reason::ClusterConflict
+        | Reason::AmbiguousCluster
+        | Reason::LedgerLost
+        | Reason::Removed => true,
+        _ => false,
+    };
+    if let Some(command) = facts.reset_command.as_ref().filter(|_| may_need_reset) {
+        let (advice, name) = (problem.advice(), &facts.name);
+        problem.remedy = Some(format!(
+            "{advice} On {name}, the command for a reset is {command}."
+        ));
+    }
+    problem
 }

@@ -160,3 +160,26 @@ fn agent_on_loopback_needs_a_restart_only_if_its_machine_has_an_address() {
         assert_eq!(warning.advice.contains("restart"), needs_restart);
     }
 }
+
+#[test]
+fn reset_names_this_data_directory_only_if_it_is_the_one_to_reset() {
+    let refused = |reason| Facts {
+        refusal: Some(said(reason, &[])),
+        ..server()
+    };
+    let copy = Facts {
+        is_copy: true,
+        ..warned(server(), WarningCode::RaftIdConflict)
+    };
+    for (mut facts, is_named) in [
+        (refused(Reason::ClusterConflict), true),
+        (founding(Reason::LedgerLost, true), true),
+        (copy, true),
+        (refused(Reason::NodeIdConflict), false),
+        (refused(Reason::NameConflict), false),
+    ] {
+        facts.reset_command = Some("`quorate reset -data-dir=/data`".to_owned());
+        let advice = first(&facts).advice();
+        assert_eq!(advice.contains("-data-dir=/data"), is_named, "{advice}");
+    }
+}
