@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use quorate_base::types::ClusterId;
 
-use super::manifest::{Fork, Manifest, Order, Phase, UNKNOWN_SOURCE};
+use super::manifest::{Fork, Manifest, Order, Phase, Purpose, UNKNOWN_SOURCE};
 use super::observed::{Answer, CloudReport, Leader, Member, Observed, Role, Stored};
 use super::records::{Backup, Name, Server, SuccessorRecord};
 
@@ -54,6 +54,8 @@ pub enum Cause {
     Copied,
     /// Clients belong to this later cluster of the lineage, which the store does not know.
     Outdated(ClusterId),
+    /// The store is a copy of another, and only an operator knows its [`Purpose`].
+    CopiedStore,
     BackupsMissing,
     OtherKey,
     /// An operator has let its clients in without a restore.
@@ -296,6 +298,7 @@ impl Observed {
             leader: Some(leader.id),
             day: leader.day,
             challenge: None,
+            is_copy: false,
             ..manifest.clone()
         }
     }
@@ -491,6 +494,7 @@ impl Observed {
         require(!stored.has_other_key, Cause::OtherKey)?;
         require(manifest.rivals.is_empty(), several_clusters(manifest))?;
         self.check_origin(manifest)?;
+        require(!manifest.is_copy, Cause::CopiedStore)?;
         require(stored.is_exclusive, Cause::NoConditionalWrites)?;
         self.confirm(manifest, report)?;
         // Until a successor can form, the disks may return, and a survivor answers stale reads.
@@ -608,8 +612,12 @@ impl Observed {
         next.phase = Phase::Lost {
             declared_by: self.own.clone(),
             committed: next.backup.map_or_default(Backup::committed),
-            ends_lineage: manifest.ends_lineage() || self.has_other_sources(manifest),
+            ends_lineage: match order.and_then(|order| order.purpose) {
+                Some(purpose) => purpose == Purpose::Drill,
+                None => manifest.ends_lineage() || self.has_other_sources(manifest),
+            },
         };
+        next.is_copy = false;
         next.is_signed = true;
         next.servers = survivors;
         next.has_old_machines = false;

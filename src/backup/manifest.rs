@@ -68,6 +68,9 @@ pub struct Manifest {
     /// The backup that has every write of the predecessor, if one is known to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_backup: Option<Name>,
+    /// Whether the record was copied from another store, and no cluster has taken this one over yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_copy: bool,
 }
 
 /// Where the manifest's cluster is in its life.
@@ -82,7 +85,7 @@ pub enum Phase {
         declared_by: Server,
         /// The position of its last backup at that time.
         committed: Position,
-        /// Whether servers with another `retry_join` have taken over, as in a drill.
+        /// Whether this is a drill, or servers with another `retry_join` have taken over.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         ends_lineage: bool,
     },
@@ -106,6 +109,18 @@ pub struct Order {
     pub cluster: ClusterId,
     /// The backup to restore, if that is not the manifest's newest.
     pub backup: Option<Backup>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<Purpose>,
+}
+
+/// Why an operator restores from a copy of a store. The copy itself cannot show that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Purpose {
+    /// The original goes on, so the successor starts a new lineage.
+    Drill,
+    /// The copy takes the original's place, so the successor continues the lineage.
+    Move,
 }
 
 /// Says that the cluster's backups come from more than one history.
@@ -166,6 +181,7 @@ impl Manifest {
             inherited: Vec::new(),
             stops: Vec::new(),
             complete_backup: None,
+            is_copy: false,
         }
     }
 
@@ -335,6 +351,7 @@ impl Manifest {
         self.challenge = None;
         self.moved_from.clear();
         self.stops.clear();
+        self.is_copy = true;
     }
 
     /// Records an operator's word that the running `cluster` has the right data.
@@ -414,6 +431,7 @@ impl Manifest {
             rivals: self.rivals,
             predecessors: self.predecessors,
             moved_from: self.moved_from,
+            is_copy: self.is_copy,
             ..Self::new(claim.successor)
         };
         if let Some(name) = claim.restores {

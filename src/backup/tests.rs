@@ -322,6 +322,34 @@ fn only_a_proven_later_cluster_holds_up_blank_servers() {
 }
 
 #[test]
+fn copied_store_waits_until_an_operator_calls_it_a_drill_or_a_move() {
+    let mut copy = serving();
+    copy.forget_verdicts();
+    assert_eq!(written(&leading(LEADER, copy.clone())), serving());
+    let mut observed = observed(servers("b", &[4]), None, copy.clone());
+    (observed.cloud, observed.answer) = (Some(CloudReport::Gone), Answer::Silence);
+    assert_eq!(decide(&observed), Stage::Blocked(Cause::CopiedStore));
+
+    for (purpose, sources, last_of_lineage) in [
+        (Some(Purpose::Drill), "provider=aws", None),
+        (Some(Purpose::Move), "provider=gce", Some(OWN)),
+        (None, "provider=aws", Some(OWN)),
+        (None, "provider=gce", None),
+    ] {
+        observed.sources = vec![sources.to_owned()];
+        observed.manifest = Some(copy.challenged(Some(Order {
+            given_to: observed.own.clone(),
+            cluster: OWN,
+            backup: None,
+            purpose,
+        })));
+        let lost = written(&observed);
+        assert!(lost.is_lost() && !lost.is_copy);
+        assert_eq!(lost.last_of_lineage(&[].into()), last_of_lineage);
+    }
+}
+
+#[test]
 fn successor_keeps_the_history_and_begins_above_every_index() {
     let last = backup(OWN, 50);
     let before = Manifest {

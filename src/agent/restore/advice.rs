@@ -50,6 +50,7 @@ impl<'a> Advice<'a> {
                 short_list(all)
             ),
             Cause::Copied => format!("cluster {old} and a copy of it have both used {place}"),
+            Cause::CopiedStore => format!("{place} is a copy of the store of cluster {old}"),
             Cause::BackupsMissing => {
                 format!("{place} lists the servers of cluster {old}, but has no backup of it")
             }
@@ -140,6 +141,9 @@ impl<'a> Advice<'a> {
                 "Choose a backup of the original with `quorate snapshot list '{place}'`; each leader has \
                  logged its own. Once the servers of both are gone for good, run `quorate operator raft \
                  replace-cluster -backup=URL {old}` here."
+            ),
+            Cause::CopiedStore => format!(
+                "To rehearse a loss, or if this store takes the original's place, run {command} here."
             ),
             Cause::BackupsMissing => format!(
                 "A rule of the bucket may have expired them. Start a server that has the data, or \

@@ -368,6 +368,7 @@ impl Command<'_> {
             given_to,
             cluster: old,
             backup,
+            purpose: None,
         };
         if manifest.order() == Some(&order) {
             return Ok(());

@@ -8,7 +8,7 @@ use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, ReplacementDeci
 use quorate_base::types::ClusterId;
 
 use super::decide::{Cause, Stage, decide};
-use super::manifest::{Manifest, Order};
+use super::manifest::{Manifest, Order, Purpose};
 use super::observed::{Answer, CloudReport};
 use super::records::{Backup, Name, Position, SuccessorRecord};
 use super::{FIRST, Property, first_manifest, observed, server};
@@ -30,7 +30,7 @@ enum Without {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Operator {
     Absent,
-    /// Starts servers with another `retry_join`, and orders the restore.
+    /// Orders a drill.
     Drills,
     /// Runs `replace-cluster` for the client's cluster.
     Overrules,
@@ -68,11 +68,11 @@ impl Site {
             Operator::Absent => {}
             Operator::Overrules => seen.released = std::mem::take(&mut seen.heard),
             Operator::Drills => {
-                seen.addresses = vec!["drill.example".to_owned()];
                 seen.manifest = Some(self.manifest.challenged(Some(Order {
                     given_to: own.clone(),
                     cluster: self.manifest.cluster,
                     backup: None,
+                    purpose: Some(Purpose::Drill),
                 })));
             }
         }

@@ -423,6 +423,7 @@ fn order_for(server: &Server, manifest: &Manifest) -> Order {
         given_to: server.clone(),
         cluster: manifest.cluster,
         backup: None,
+        purpose: None,
     }
 }
 
