@@ -166,3 +166,17 @@ fn trouble(error: &ResolveError) -> Warning {
     let own = error.remedy().map(|own| format!("On the servers: {own} "));
     Warning::new(chain(error), own.unwrap_or_default() + REMEDY)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn group_needs_a_repair_unless_its_provider_only_throttles() {
+        for (kind, needs_repair) in [(Kind::Throttled, false), (Kind::Denied, true)] {
+            let advice = trouble(&ResolveError::new(kind, "aws", "list")).advice;
+            assert_ne!(advice, "");
+            assert_eq!(advice.contains(REMEDY), needs_repair, "{advice}");
+        }
+    }
+}

@@ -124,7 +124,7 @@ async fn new_server_restores_once_the_plugin_reports_the_old_ones_terminated() {
 
     list(&site.world, &["stopped", "running", "stopped"]);
     let new = server(&site, 2).await;
-    explains(&new, &["still exist", "n1 (m1)"]).await;
+    explains(&new, &["still exist", "n1 (m1)", "may lack the tag"]).await;
     list(&site.world, &["terminated", "running", "stopped"]);
     explains(&new, &["running or stopped: m3"]).await;
     list(&site.world, &["terminated", "running"]);
