@@ -27,7 +27,8 @@ pub use table::diagnose;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use quorate_base::types::{ClusterId, NodeId, Reason};
+use quorate_base::types::{NodeId, Reason};
+use serde::{Deserialize, Serialize};
 
 /// The remedy if a certificate is rejected for its dates.
 pub const CHECK_CLOCKS: &str = "Compare `date` on this machine and on the servers, and correct \
@@ -162,7 +163,8 @@ pub struct Listing {
 
 /// A partial failure in looking up the addresses for a `retry_join` entry. For example, one page of
 /// a cloud API's results failed to load while the other pages succeeded.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub struct Gap {
     /// The part, such as `page 3`.
     pub part: String,
@@ -173,7 +175,8 @@ pub struct Gap {
 }
 
 /// How far the servers have got in bootstrapping a new cluster, as seen by this server.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub struct BootstrapProgress {
     /// How many servers are needed; `None` if this server has no `bootstrap_expect`.
     pub expect: Option<u32>,
@@ -185,7 +188,7 @@ pub struct BootstrapProgress {
     /// The server that asks, or will soon ask, the other servers to form a new cluster.
     pub proposer: Option<String>,
     /// The id that the new cluster will have; `None` until a server has started the bootstrap.
-    pub cluster: Option<ClusterId>,
+    pub cluster: Option<String>,
 }
 
 /// The result of asking one server for its readiness status.

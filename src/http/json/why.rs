@@ -38,7 +38,7 @@ pub struct WhyJson {
     pub sources: Vec<SourceJson>,
     /// The progress of the cluster bootstrap that this server is waiting for. Null on a client
     /// agent. Also null once the cluster exists.
-    founding: Option<BootstrapProgressJson>,
+    founding: Option<BootstrapProgress>,
     /// The code of the observed cause, from which `advice` then follows; empty if none is known.
     pub cause: String,
     warnings: Vec<ListedWarning>,
@@ -101,23 +101,6 @@ impl FindingJson {
     }
 }
 
-/// The progress of bootstrapping, as seen by a server that has no cluster yet.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct BootstrapProgressJson {
-    /// The number of servers that the bootstrap needs; null if `bootstrap_expect` is not set.
-    pub expect: Option<u32>,
-    /// Names of the servers that are ready to bootstrap, including this one.
-    pub here: Vec<String>,
-    /// The servers, addresses and `retry_join` entries that have not responded yet. The cluster
-    /// bootstrap is waiting for them.
-    pub silent: Vec<String>,
-    /// The server that leads the bootstrap attempt, or will lead it; null if there is none.
-    pub proposer: Option<String>,
-    /// The id that the cluster gets if the bootstrap succeeds; null if no id has been proposed yet.
-    pub cluster: Option<String>,
-}
-
 /// The status of a join source: a configured address, DNS name or discovery provider.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -160,23 +143,11 @@ pub struct FoundJson {
     pub complete: bool,
     /// The failed parts of the lookup, such as cloud regions that could not be queried. At most 8
     /// are listed.
-    pub gaps: Vec<GapJson>,
+    pub gaps: Vec<Gap>,
     /// The addresses, at most 50.
     pub addresses: Vec<String>,
     /// Seconds since the lookup.
     pub seconds_ago: f64,
-}
-
-/// A failed part of an address lookup, such as one cloud region that could not be queried.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct GapJson {
-    /// The name of the part that failed.
-    pub part: String,
-    /// The kind of error.
-    pub kind: String,
-    /// The complete error.
-    pub error: String,
 }
 
 /// A peer that was reachable but rejected the join.
@@ -258,7 +229,7 @@ impl WhyJson {
             ready,
             formed: report.is_formed,
             sources: report.sources.into_iter().map(SourceJson::from).collect(),
-            founding: report.founding.map(BootstrapProgressJson::from),
+            founding: report.founding,
             cause: cause.map_or("", WarningCode::as_str).to_owned(),
             warnings,
             findings,
@@ -380,36 +351,14 @@ impl From<Source> for SourceJson {
     }
 }
 
-impl From<BootstrapProgress> for BootstrapProgressJson {
-    fn from(founding: BootstrapProgress) -> Self {
-        Self {
-            expect: founding.expect,
-            here: founding.here,
-            silent: founding.silent,
-            proposer: founding.proposer,
-            cluster: founding.cluster.map(|cluster| cluster.to_string()),
-        }
-    }
-}
-
 impl From<Listing> for FoundJson {
     fn from(listing: Listing) -> Self {
         Self {
             count: listing.count,
             complete: listing.is_complete,
-            gaps: listing.gaps.into_iter().map(GapJson::from).collect(),
+            gaps: listing.gaps,
             addresses: listing.addresses,
             seconds_ago: rounded(listing.ago.as_secs_f64()),
-        }
-    }
-}
-
-impl From<Gap> for GapJson {
-    fn from(gap: Gap) -> Self {
-        Self {
-            part: gap.part,
-            kind: gap.kind,
-            error: gap.error,
         }
     }
 }

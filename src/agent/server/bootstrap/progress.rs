@@ -49,7 +49,7 @@ fn with_wait(progress: BootstrapProgress, waiting: &Waiting) -> BootstrapProgres
         },
         Waiting::Blocked { cluster, .. } => BootstrapProgress {
             silent: waiting.missing(),
-            cluster: Some(*cluster),
+            cluster: Some(cluster.to_string()),
             ..progress
         },
         Waiting::StandBy { proposer } => BootstrapProgress {
@@ -57,7 +57,7 @@ fn with_wait(progress: BootstrapProgress, waiting: &Waiting) -> BootstrapProgres
             ..progress
         },
         Waiting::InProgress { cluster, proposer } => BootstrapProgress {
-            cluster: Some(*cluster),
+            cluster: Some(cluster.to_string()),
             proposer: proposer.as_ref().map(ToString::to_string),
             ..progress
         },
