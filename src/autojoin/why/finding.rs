@@ -1,23 +1,8 @@
 //! What a check returns.
 
-use quorate_base::types::{Reason, Warning, WarningCode};
+use quorate_base::types::{Reason, WarningCode};
 
-use super::Readiness;
-
-/// The result of one check.
-#[derive(Debug)]
-pub(super) enum Outcome {
-    Passed,
-    Failed(Problem),
-    /// The observation that would decide has not arrived yet.
-    Unknown(Readiness),
-}
-
-impl From<Option<Problem>> for Outcome {
-    fn from(problem: Option<Problem>) -> Self {
-        problem.map_or(Self::Passed, Self::Failed)
-    }
-}
+use super::{Facts, Readiness};
 
 /// What is wrong, and how to repair it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,9 +46,11 @@ impl Problem {
         }
     }
 
-    /// A warning that keeps the agent from serving.
-    pub(super) fn of_warning(reason: Reason, code: WarningCode, warning: &Warning) -> Self {
-        Self::caused_by(Readiness::new(reason, &warning.line), code, &warning.advice)
+    /// The warning `code`, if it is raised, as what keeps the agent from serving.
+    pub(super) fn of_warning(reason: Reason, code: WarningCode, facts: &Facts) -> Option<Self> {
+        let warning = facts.warnings.get(&code)?;
+        let said = Readiness::new(reason, &warning.line);
+        Some(Self::caused_by(said, code, &warning.advice))
     }
 
     pub(super) fn missing(mut self, names: &[String]) -> Self {

@@ -3,16 +3,16 @@
 use quorate_base::types::{Reason, WarningCode};
 
 use super::checks::{bootstrap, cluster, credentials, discovery, machine, network, replication};
-use super::finding::Outcome;
 use super::{Facts, Finding, Problem, Readiness, words};
 
 struct Check {
     name: &'static str,
     scope: Scope,
-    run: fn(&Facts) -> Outcome,
+    /// Returns `None` if the check passes, and the reason `looking` if it cannot tell yet.
+    run: fn(&Facts) -> Option<Problem>,
 }
 
-const fn check(name: &'static str, scope: Scope, run: fn(&Facts) -> Outcome) -> Check {
+const fn check(name: &'static str, scope: Scope, run: fn(&Facts) -> Option<Problem>) -> Check {
     Check { name, scope, run }
 }
 
@@ -44,7 +44,7 @@ const CHECKS: &[Check] = &[
     check("peers",          Scope::Searching,  discovery::peers),
     check("server-port",    Scope::Running,    network::server_port),
     // The bootstrap and the leader.
-    check("bootstrap",      Scope::NewServer,  bootstrap::progress),
+    check("bootstrap",      Scope::NewServer,  |facts| Some(bootstrap::progress(facts))),
     check("quorum",         Scope::Leaderless, cluster::quorum),
     check("servers",        Scope::Client,     cluster::servers),
     // Catching up.
@@ -119,19 +119,15 @@ pub struct Diagnosis {
 pub fn diagnose(facts: &Facts) -> Diagnosis {
     let mut findings: Vec<Finding> = Vec::new();
     for check in CHECKS.iter().filter(|check| check.scope.includes(facts)) {
-        let outcome = (check.run)(facts);
-        let is_unknown = matches!(outcome, Outcome::Unknown(_));
-        let problem = match outcome {
-            Outcome::Passed => continue,
-            Outcome::Failed(problem) => with_reset_command(problem, facts),
-            Outcome::Unknown(said) => Problem::new(said),
+        let Some(problem) = (check.run)(facts) else {
+            continue;
         };
         let has_code = |earlier: &Finding| earlier.problem.said.reason == problem.said.reason;
         if !findings.iter().any(has_code) {
             findings.push(Finding {
                 check: check.name,
-                is_unknown,
-                problem,
+                is_unknown: problem.said.reason == Reason::Looking,
+                problem: with_reset_command(problem, facts),
             });
         }
     }

@@ -129,21 +129,6 @@ pub(super) fn leaderless(cluster: ClusterId, voters: &[Voter]) -> Readiness {
     }
 }
 
-/// Builds the readiness message of an agent that is still catching up with its cluster's leader.
-pub(super) fn formed(cluster: ClusterId) -> Readiness {
-    Readiness {
-        reason: Reason::Formed,
-        line: format!("in cluster {cluster}, catching up with its leader"),
-        missing: Vec::new(),
-    }
-}
-
-/// The message of a server that has caught up, and that the leader has yet to promote.
-pub(super) fn awaiting_vote(cluster: ClusterId) -> Readiness {
-    let line = format!("in cluster {cluster}, waiting to become a voter");
-    Readiness::new(Reason::Formed, line)
-}
-
 /// The message when the agent is ready. A leader lists its stalled followers as missing, and they
 /// learn of the stall from that.
 pub(super) fn ready(cluster: ClusterId, stall: Option<&Stall>) -> Readiness {

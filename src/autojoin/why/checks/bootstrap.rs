@@ -4,11 +4,10 @@ use std::net::SocketAddr;
 
 use quorate_base::types::{Reason, WarningCode, short_list};
 
-use crate::why::finding::Outcome;
 use crate::why::{Facts, Problem, Readiness, words};
 
 /// The servers have met, but must restore a backup first, and cannot.
-pub(in crate::why) fn backup(facts: &Facts) -> Outcome {
+pub(in crate::why) fn backup(facts: &Facts) -> Option<Problem> {
     const HELD_UP: [Reason; 4] = [
         Reason::Joining,
         Reason::WaitingForProposer,
@@ -17,19 +16,15 @@ pub(in crate::why) fn backup(facts: &Facts) -> Outcome {
     ];
     let is_held_up = facts.bootstrap_in(&HELD_UP).is_some() || !facts.not_calling.is_empty();
     let code = WarningCode::RestoreWaiting;
-    let warning = facts.warnings.get(&code);
-    let warning = warning.filter(|_| is_held_up);
-    warning
-        .map(|warning| Problem::of_warning(Reason::FoundingBlocked, code, warning))
-        .into()
+    Problem::of_warning(Reason::FoundingBlocked, code, facts).filter(|_| is_held_up)
 }
 
 /// Says what the bootstrap waits for. It never passes, because the server has no cluster.
-pub(in crate::why) fn progress(facts: &Facts) -> Outcome {
+pub(in crate::why) fn progress(facts: &Facts) -> Problem {
     let Some(state) = facts.founding.clone() else {
-        return Outcome::Unknown(Readiness::plain(Reason::Looking));
+        return Problem::new(Readiness::plain(Reason::Looking));
     };
-    Outcome::Failed(match state.reason {
+    match state.reason {
         Reason::WaitingForServers => too_few_servers(state, facts),
         Reason::WaitingUnknownPeers => match remedy_for_awaited(&state, facts) {
             Some(remedy) => Problem::with_remedy(state, remedy),
@@ -37,7 +32,7 @@ pub(in crate::why) fn progress(facts: &Facts) -> Outcome {
         },
         Reason::Joining => not_added(state, facts),
         _ => Problem::new(state),
-    })
+    }
 }
 
 fn too_few_servers(state: Readiness, facts: &Facts) -> Problem {
@@ -145,8 +140,8 @@ fn silent_peers(state: Readiness, facts: &Facts) -> Problem {
 
 fn not_added(mut state: Readiness, facts: &Facts) -> Problem {
     let code = WarningCode::ServerNotAdmitted;
-    if let Some(warning) = facts.warnings.get(&code) {
-        return Problem::of_warning(Reason::NotAllowed, code, warning);
+    if let Some(problem) = Problem::of_warning(Reason::NotAllowed, code, facts) {
+        return problem;
     }
     let Some(lost) = &facts.lost_cluster else {
         return Problem::new(state);

@@ -3,28 +3,21 @@
 use quorate_base::types::{ClusterId, Reason, Stage, WarningCode, short_list};
 
 use super::replication::slow_disks;
-use crate::why::finding::Outcome;
 use crate::why::{Facts, Problem, Readiness, ServerReport, words};
 
 /// A new cluster serves nobody, and refuses the lost cluster's clients, until it has its backup.
-pub(in crate::why) fn restore(facts: &Facts) -> Outcome {
+pub(in crate::why) fn restore(facts: &Facts) -> Option<Problem> {
     let refusal = facts.refusal.as_ref();
     let meets_old_cluster = refusal.is_some_and(|said| said.reason == Reason::ClusterConflict);
     let is_restoring = facts.cluster.is_some() && (facts.has_leader() || meets_old_cluster);
-    let code = WarningCode::RestoreWaiting;
-    let warning = facts.warnings.get(&code).filter(|_| is_restoring);
-    warning
-        .map(|warning| Problem::of_warning(Reason::Formed, code, warning))
-        .into()
+    Problem::of_warning(Reason::Formed, WarningCode::RestoreWaiting, facts).filter(|_| is_restoring)
 }
 
 /// Servers without a cluster cannot check an enrolled client, so they end its handshakes.
-pub(in crate::why) fn new_servers(facts: &Facts) -> Outcome {
+pub(in crate::why) fn new_servers(facts: &Facts) -> Option<Problem> {
     let is_turned_away =
         facts.servers_are_blank && facts.silence().is_some() && facts.tls_called.is_none();
-    let Some(cluster) = facts.cluster.filter(|_| is_turned_away) else {
-        return Outcome::Passed;
-    };
+    let cluster = facts.cluster.filter(|_| is_turned_away)?;
     let said = Readiness {
         reason: Reason::NoLeader,
         line: format!(
@@ -38,29 +31,27 @@ pub(in crate::why) fn new_servers(facts: &Facts) -> Outcome {
          they wait for.",
         facts.name
     );
-    Outcome::Failed(Problem::caused_by(said, WarningCode::ClusterGone, remedy))
+    Some(Problem::caused_by(said, WarningCode::ClusterGone, remedy))
 }
 
 /// Says why this server's cluster has no leader.
-pub(in crate::why) fn quorum(facts: &Facts) -> Outcome {
+pub(in crate::why) fn quorum(facts: &Facts) -> Option<Problem> {
     // The other servers have a leader, which does not reach this one.
     if facts.cut_off.is_some() {
-        return Outcome::Passed;
+        return None;
     }
-    let problem = |cluster| {
-        if let Some(lost) = facts.bootstrap_in(&[Reason::QuorumLost]) {
-            return lost_quorum(cluster, lost, facts);
-        }
-        if let Some(joining) = facts.bootstrap_in(&[Reason::Joining]) {
-            return Problem::new(joining.clone());
-        }
-        let leaderless = words::leaderless(cluster, &facts.voters);
-        if facts.slow_disks.is_empty() {
-            return Problem::new(leaderless);
-        }
-        slow_disks("no leader has been elected yet", facts).missing(&leaderless.missing)
-    };
-    facts.cluster.map(problem).into()
+    let cluster = facts.cluster?;
+    if let Some(lost) = facts.bootstrap_in(&[Reason::QuorumLost]) {
+        return Some(lost_quorum(cluster, lost, facts));
+    }
+    if let Some(joining) = facts.bootstrap_in(&[Reason::Joining]) {
+        return Some(Problem::new(joining.clone()));
+    }
+    let leaderless = words::leaderless(cluster, &facts.voters);
+    if facts.slow_disks.is_empty() {
+        return Some(Problem::new(leaderless));
+    }
+    Some(slow_disks("no leader has been elected yet", facts).missing(&leaderless.missing))
 }
 
 fn lost_quorum(cluster: ClusterId, lost: &Readiness, facts: &Facts) -> Problem {
@@ -89,22 +80,20 @@ fn lost_quorum(cluster: ClusterId, lost: &Readiness, facts: &Facts) -> Problem {
 }
 
 /// A server answers this client, and has a leader.
-pub(in crate::why) fn servers(facts: &Facts) -> Outcome {
+pub(in crate::why) fn servers(facts: &Facts) -> Option<Problem> {
     if facts.servers.is_empty() {
         let said = words::with_auto_queries(words::no_servers(&facts.gone), facts);
-        return Outcome::Failed(Problem::new(said));
+        return Some(Problem::new(said));
     }
-    Outcome::Failed(match &facts.told {
-        None => {
-            return Outcome::Unknown(Readiness::new(
-                Reason::Looking,
-                "no server has answered yet",
-            ));
-        }
+    Some(match &facts.told {
+        None => Problem::new(Readiness::new(
+            Reason::Looking,
+            "no server has answered yet",
+        )),
         Some(Err(error)) => Problem::new(words::servers_silent(&facts.servers, error)),
         Some(Ok(told)) if !facts.has_leader() => relayed(told),
         Some(Ok(_)) if facts.cluster.is_none() => Problem::new(Readiness::plain(Reason::Joining)),
-        Some(Ok(_)) => return Outcome::Passed,
+        Some(Ok(_)) => return None,
     })
 }
 

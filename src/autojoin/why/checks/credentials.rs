@@ -5,16 +5,15 @@ use std::net::{IpAddr, SocketAddr};
 
 use quorate_base::types::{Reason, WarningCode, short_list};
 
-use crate::why::finding::Outcome;
 use crate::why::{CHECK_CLOCKS, Facts, Problem, Readiness, words};
 
 /// Servers turn away a client without credentials in several ways, and only its enrolment tells why.
 /// A failed renewal is only a warning while the old credentials work.
-pub(in crate::why) fn enrolment(facts: &Facts) -> Outcome {
+pub(in crate::why) fn enrolment(facts: &Facts) -> Option<Problem> {
     let code = WarningCode::NotEnrolled;
-    let Some(warning) = facts.warnings.get(&code).filter(|_| !facts.has_leader()) else {
-        return Outcome::Passed;
-    };
+    if facts.has_leader() {
+        return None;
+    }
     let mut symptoms = Vec::new();
     symptoms.extend(facts.tls_called.as_ref().map(|said| said.reason));
     symptoms.extend(facts.refusal.as_ref().map(|said| said.reason));
@@ -35,32 +34,29 @@ pub(in crate::why) fn enrolment(facts: &Facts) -> Outcome {
             // The agent has enrolled before, but the setting for that is gone.
             None => is_mismatch.then_some(symptom),
         }
-    });
-    let Some(reason) = reason else {
-        return Outcome::Passed;
-    };
+    })?;
     let server = facts
         .refused_for(reason)
         .map(|refusal| refusal.address.clone());
-    Outcome::Failed(Problem::of_warning(reason, code, warning).missing(server.as_slice()))
+    Some(Problem::of_warning(reason, code, facts)?.missing(server.as_slice()))
 }
 
 /// Others refuse this agent's name, node id, datacenter or cluster. An agent that serves or has
 /// peers passes, and the other side reports the conflict.
-pub(in crate::why) fn identity(facts: &Facts) -> Outcome {
+pub(in crate::why) fn identity(facts: &Facts) -> Option<Problem> {
     let is_shut_out = facts.is_alone && !facts.is_caught_up();
     let refusal = facts.refusal.clone().filter(|_| is_shut_out);
-    refusal.map(Problem::new).into()
+    refusal.map(Problem::new)
 }
 
-pub(in crate::why) fn one_cluster(facts: &Facts) -> Outcome {
+pub(in crate::why) fn one_cluster(facts: &Facts) -> Option<Problem> {
     let ambiguity = facts.ambiguity.clone().filter(|_| facts.cluster.is_none());
-    ambiguity.map(Problem::new).into()
+    ambiguity.map(Problem::new)
 }
 
 /// Anybody can call the server port. So a failed incoming handshake counts only while this server
 /// waits for a call.
-pub(in crate::why) fn tls(facts: &Facts) -> Outcome {
+pub(in crate::why) fn tls(facts: &Facts) -> Option<Problem> {
     const AWAITS_CALLS: [Reason; 4] = [
         Reason::Joining,
         Reason::WaitingForServers,
@@ -68,25 +64,23 @@ pub(in crate::why) fn tls(facts: &Facts) -> Outcome {
         Reason::FoundNotAsked,
     ];
     if facts.has_leader() && facts.leader_unreached.is_none() {
-        return Outcome::Passed;
+        return None;
     }
     let is_new = facts.cluster.is_none();
     let awaits_call =
         facts.cut_off.is_some() || (is_new && facts.bootstrap_in(&AWAITS_CALLS).is_some());
     let incoming = facts.tls_caller.as_ref().filter(|_| awaits_call);
-    let Some(said) = facts.tls_called.as_ref().or(incoming) else {
-        return Outcome::Passed;
-    };
+    let said = facts.tls_called.as_ref().or(incoming)?;
     // A server's certificate names its datacenter, so that refusal explains the handshake.
     let other_datacenter = facts.refused_for(Reason::WrongDatacenter);
     let other_datacenter = other_datacenter.filter(|_| is_new || !facts.is_server);
     let said = other_datacenter.map_or_else(|| said.clone(), words::refused);
-    Outcome::Failed(refusal_problem(said, facts))
+    Some(refusal_problem(said, facts))
 }
 
 /// Voters with another gossip key look dead although they run. If they are a majority, the advice
 /// for a lost quorum would recover the cluster without them.
-pub(in crate::why) fn voters_key(facts: &Facts) -> Outcome {
+pub(in crate::why) fn voters_key(facts: &Facts) -> Option<Problem> {
     let hosts: Vec<IpAddr> = facts
         .refusals()
         .filter(|refusal| refusal.reason == Reason::KeyMismatch)
@@ -98,22 +92,18 @@ pub(in crate::why) fn voters_key(facts: &Facts) -> Outcome {
     let refusal = facts
         .refused_for(Reason::KeyMismatch)
         .filter(|_| is_majority);
-    refusal
-        .map(|refusal| refusal_problem(words::refused(refusal), facts))
-        .into()
+    refusal.map(|refusal| refusal_problem(words::refused(refusal), facts))
 }
 
 /// A server that has restarted during its bootstrap cannot finish it while its key keeps it alone.
-pub(in crate::why) fn bootstrap_key(facts: &Facts) -> Outcome {
+pub(in crate::why) fn bootstrap_key(facts: &Facts) -> Option<Problem> {
     let is_stuck = facts.is_alone && facts.bootstrap_in(&[Reason::FoundingInProgress]).is_some();
     let refusal = facts.refused_for(Reason::KeyMismatch).filter(|_| is_stuck);
-    refusal
-        .map(|refusal| refusal_problem(words::refused(refusal), facts))
-        .into()
+    refusal.map(|refusal| refusal_problem(words::refused(refusal), facts))
 }
 
 /// A join is refused. Agents that this server refuses count if they could be all the missing servers.
-pub(in crate::why) fn join(facts: &Facts) -> Outcome {
+pub(in crate::why) fn join(facts: &Facts) -> Option<Problem> {
     let said = if let Some(refusal) = facts.refusals().next() {
         Some(words::refused(refusal))
     } else if facts.is_alone && facts.is_called_with_another_key {
@@ -124,11 +114,11 @@ pub(in crate::why) fn join(facts: &Facts) -> Outcome {
             && (1..=facts.strangers.len()).contains(&facts.lacking);
         facts.strangers.first().filter(|_| would_suffice).cloned()
     };
-    said.map(|said| refusal_problem(said, facts)).into()
+    said.map(|said| refusal_problem(said, facts))
 }
 
 /// A server that lacks others also lists a refusal that may concern one of them.
-pub(in crate::why) fn other_agents(facts: &Facts) -> Outcome {
+pub(in crate::why) fn other_agents(facts: &Facts) -> Option<Problem> {
     let said = if !facts.is_server || facts.is_led {
         None
     } else if facts.cluster.is_some() {
@@ -137,7 +127,7 @@ pub(in crate::why) fn other_agents(facts: &Facts) -> Outcome {
         let waiting = facts.waiting_bootstrap();
         waiting.and_then(|_| facts.strangers.first().cloned())
     };
-    said.map(Problem::new).into()
+    said.map(Problem::new)
 }
 
 /// The remedy for a mismatch of keys or certificates depends on where this agent's own come from.

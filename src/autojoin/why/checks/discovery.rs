@@ -6,7 +6,6 @@ use std::time::Duration;
 use quorate_base::types::{Reason, WarningCode};
 
 use super::bootstrap::remedy_for_awaited;
-use crate::why::finding::Outcome;
 use crate::why::{Facts, Problem, Readiness, Source, words};
 
 /// How a lookup can fail, starting with what an operator can repair most easily.
@@ -32,9 +31,9 @@ const JOIN_FAILURES: [Reason; 3] = [
 const FIRST_ATTEMPT_GRACE: Duration = Duration::from_secs(2);
 
 /// Every entry gives a complete list of addresses. The remedy is the provider's own.
-pub(in crate::why) fn lookups(facts: &Facts) -> Outcome {
+pub(in crate::why) fn lookups(facts: &Facts) -> Option<Problem> {
     if !depends_on_entries(facts) {
-        return Outcome::Passed;
+        return None;
     }
     let pending = first_attempts(facts);
     let is_recent = |source: &&Source| {
@@ -45,11 +44,9 @@ pub(in crate::why) fn lookups(facts: &Facts) -> Outcome {
     let has_failure = facts.sources.iter().any(|source| source.failure.is_some());
     if pending.iter().any(is_recent) || (!pending.is_empty() && !has_failure) {
         let said = words::of_sources(Reason::Looking, &pending);
-        return Outcome::Unknown(words::with_silent_sources(said, &pending));
+        return Some(Problem::new(words::with_silent_sources(said, &pending)));
     }
-    let Some(said) = worst_failure(facts, &LOOKUP_FAILURES) else {
-        return Outcome::Passed;
-    };
+    let said = worst_failure(facts, &LOOKUP_FAILURES)?;
     let first = said.missing.first();
     let notes = first.and_then(|name| facts.lookups.get(name));
     let is_awaited = facts.lacking == 0
@@ -71,13 +68,13 @@ pub(in crate::why) fn lookups(facts: &Facts) -> Outcome {
             problem.advice()
         ));
     }
-    Outcome::Failed(problem)
+    Some(problem)
 }
 
 /// Another agent answers at one of the addresses.
-pub(in crate::why) fn peers(facts: &Facts) -> Outcome {
+pub(in crate::why) fn peers(facts: &Facts) -> Option<Problem> {
     if !depends_on_entries(facts) {
-        return Outcome::Passed;
+        return None;
     }
     let said = if facts.sources.is_empty() {
         Some(Readiness::plain(Reason::NoSources))
@@ -100,9 +97,7 @@ pub(in crate::why) fn peers(facts: &Facts) -> Outcome {
         remedy: unusual_port(facts).filter(|_| readiness.reason == Reason::PeersUnreachable),
         ..Problem::new(readiness)
     };
-    said.filter(|said| !has_other_code(said))
-        .map(problem)
-        .into()
+    said.filter(|said| !has_other_code(said)).map(problem)
 }
 
 /// The remedy if all listed addresses have one port, which is not the default.

@@ -4,28 +4,23 @@ use std::slice;
 
 use quorate_base::types::{Reason, WarningCode, short_list};
 
-use crate::why::finding::Outcome;
 use crate::why::{Facts, Problem, Readiness, words};
 
 /// A removed server is also leaving, and the removal says more.
-pub(in crate::why) fn running(facts: &Facts) -> Outcome {
+pub(in crate::why) fn running(facts: &Facts) -> Option<Problem> {
     let leaving = || facts.leaving.as_deref().map(words::leaving);
     let said = facts.removed.clone().or_else(leaving);
-    said.map(Problem::new).into()
+    said.map(Problem::new)
 }
 
 /// The agent may still reach the others, but the catalog and DNS send everyone to the old address.
-pub(in crate::why) fn own_address(facts: &Facts) -> Outcome {
-    let code = WarningCode::AddressGone;
-    let Some(warning) = facts.warnings.get(&code) else {
-        return Outcome::Passed;
-    };
-    let problem = Problem::of_warning(Reason::PortUnreached, code, warning);
-    Outcome::Failed(problem.missing(slice::from_ref(&facts.name)))
+pub(in crate::why) fn own_address(facts: &Facts) -> Option<Problem> {
+    let problem = Problem::of_warning(Reason::PortUnreached, WarningCode::AddressGone, facts)?;
+    Some(problem.missing(slice::from_ref(&facts.name)))
 }
 
 /// A server that cannot write names itself as missing, and the others repeat its status.
-pub(in crate::why) fn disk(facts: &Facts) -> Outcome {
+pub(in crate::why) fn disk(facts: &Facts) -> Option<Problem> {
     let own = facts.disk_error.as_ref().map(|error| Readiness {
         reason: Reason::FoundingBlocked,
         line: format!("{} cannot write to its disk: {error}", facts.name),
@@ -36,14 +31,12 @@ pub(in crate::why) fn disk(facts: &Facts) -> Outcome {
         let names_itself = said.missing == slice::from_ref(name);
         (needs_others && said.reason == Reason::FoundingBlocked && names_itself).then_some(said)
     });
-    let Some(said) = own.or_else(|| other.cloned()) else {
-        return Outcome::Passed;
-    };
+    let said = own.or_else(|| other.cloned())?;
     let remedy = format!(
         "Free space on the disk of {}, or repair it. The bootstrap then continues without a restart.",
         short_list(&said.missing)
     );
-    Outcome::Failed(Problem::caused_by(
+    Some(Problem::caused_by(
         said,
         WarningCode::DiskWriteFailed,
         remedy,
@@ -51,10 +44,7 @@ pub(in crate::why) fn disk(facts: &Facts) -> Outcome {
 }
 
 /// The other servers ignore a server whose data directory is a copy.
-pub(in crate::why) fn raft_id(facts: &Facts) -> Outcome {
+pub(in crate::why) fn raft_id(facts: &Facts) -> Option<Problem> {
     let code = WarningCode::RaftIdConflict;
-    let warning = facts.warnings.get(&code).filter(|_| facts.is_copy);
-    warning
-        .map(|warning| Problem::of_warning(Reason::NodeIdConflict, code, warning))
-        .into()
+    Problem::of_warning(Reason::NodeIdConflict, code, facts).filter(|_| facts.is_copy)
 }

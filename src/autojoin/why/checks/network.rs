@@ -5,11 +5,10 @@ use std::slice;
 
 use quorate_base::types::{Reason, WarningCode, short_list};
 
-use crate::why::finding::Outcome;
 use crate::why::{Facts, Problem, Readiness, words};
 
 /// An agent whose advertised address is wrong sees the others as the ones at fault.
-pub(in crate::why) fn advertised_address(facts: &Facts) -> Outcome {
+pub(in crate::why) fn advertised_address(facts: &Facts) -> Option<Problem> {
     for code in [WarningCode::SameAddress, WarningCode::AddressUnreachable] {
         let Some(warning) = facts.warnings.get(&code) else {
             continue;
@@ -25,19 +24,17 @@ pub(in crate::why) fn advertised_address(facts: &Facts) -> Outcome {
                 format!("{}; {}", warning.line, symptom.line),
             );
             let problem = Problem::caused_by(said, code, &warning.advice);
-            return Outcome::Failed(problem.missing(slice::from_ref(&facts.name)));
+            return Some(problem.missing(slice::from_ref(&facts.name)));
         }
     }
-    Outcome::Passed
+    None
 }
 
 /// The program at each join address speaks the gossip protocol.
-pub(in crate::why) fn join_port(facts: &Facts) -> Outcome {
-    let (Some(addr), Some(symptom)) = (facts.foreign.first(), lack_of_peers(facts)) else {
-        return Outcome::Passed;
-    };
+pub(in crate::why) fn join_port(facts: &Facts) -> Option<Problem> {
+    let (addr, symptom) = (facts.foreign.first()?, lack_of_peers(facts)?);
     let code = WarningCode::NotQuorate;
-    Outcome::Failed(if matches!(addr.port(), 8300 | 8500 | 8501 | 8600) {
+    Some(if matches!(addr.port(), 8300 | 8500 | 8501 | 8600) {
         let right = SocketAddr::new(addr.ip(), 8301);
         Problem::caused_by(
             symptom.and(&format!("{addr} is not a gossip port; join at {right}")),
@@ -60,12 +57,10 @@ pub(in crate::why) fn join_port(facts: &Facts) -> Outcome {
 }
 
 /// This server reaches the leader's server port, and the other servers reach its own.
-pub(in crate::why) fn server_port(facts: &Facts) -> Outcome {
-    let Some(mut said) = blocked_calls(facts) else {
-        return Outcome::Passed;
-    };
+pub(in crate::why) fn server_port(facts: &Facts) -> Option<Problem> {
+    let mut said = blocked_calls(facts)?;
     let Some(own) = facts.rpc_addr else {
-        return Outcome::Failed(Problem::new(said));
+        return Some(Problem::new(said));
     };
     let name = &facts.name;
     let others = short_list(&said.missing);
@@ -84,7 +79,7 @@ pub(in crate::why) fn server_port(facts: &Facts) -> Outcome {
     } else {
         format!("Other servers reach {name}, so allow TCP from {others} to {own}.")
     };
-    Outcome::Failed(Problem::caused_by(
+    Some(Problem::caused_by(
         said,
         WarningCode::ServerPortClosed,
         remedy,

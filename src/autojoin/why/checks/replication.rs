@@ -2,8 +2,7 @@
 
 use quorate_base::types::{Reason, Warning, WarningCode, short_list};
 
-use crate::why::finding::Outcome;
-use crate::why::{Awaited, Facts, Problem, Readiness, words};
+use crate::why::{Awaited, Facts, Problem, Readiness};
 
 const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
     the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link, or a \
@@ -15,61 +14,55 @@ const NO_COMMITS: &str = "the leader cannot commit its log entries";
 
 /// The leader commits entries, and they reach this server. Only the leader can tell, so a follower
 /// reads the status that this check has produced there.
-pub(in crate::why) fn commits(facts: &Facts) -> Outcome {
+pub(in crate::why) fn commits(facts: &Facts) -> Option<Problem> {
     if let Some(stall) = &facts.stall {
         let problem = match facts.stall_warning() {
             Some(warning) => stalled(warning.line).missing(&stall.behind),
             None => slow_disks(NO_COMMITS, facts),
         };
-        return stall.stops_writes.then_some(problem).into();
+        return stall.stops_writes.then_some(problem);
     }
-    let Some((leader, status)) = facts.reported.first_key_value() else {
-        return Outcome::Passed;
-    };
+    let (leader, status) = facts.reported.first_key_value()?;
     let is_slow = |name: &String| facts.slow_disks.contains(name);
-    Outcome::Failed(match status.reason {
+    Some(match status.reason {
         Reason::NoLeader if status.missing.iter().any(is_slow) => slow_disks(NO_COMMITS, facts),
         Reason::PortUnreached => stalled(status.line.clone()).missing(&status.missing),
         Reason::Ready if status.missing.contains(&facts.name) => {
             stalled(not_reaching(leader, &facts.name)).missing(std::slice::from_ref(&facts.name))
         }
-        _ => return Outcome::Passed,
+        _ => return None,
     })
 }
 
 /// A large write that is lost on its way to the leader stalls no log, so only its sender can tell.
-pub(in crate::why) fn large_packets(facts: &Facts) -> Outcome {
+pub(in crate::why) fn large_packets(facts: &Facts) -> Option<Problem> {
     let code = WarningCode::LargePacketsLost;
     let loses_writes = facts.writes_keep_failing && facts.is_current;
-    let Some(warning) = facts.warnings.get(&code).filter(|_| loses_writes) else {
-        return Outcome::Passed;
-    };
+    let warning = facts.warnings.get(&code).filter(|_| loses_writes)?;
     let line = format!("writes keep timing out: {}", warning.line);
     let said = Readiness::new(Reason::PortUnreached, line);
-    Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
+    Some(Problem::caused_by(said, code, &warning.advice))
 }
 
 /// No earlier node keeps this agent out of the catalog.
-pub(in crate::why) fn node_name(facts: &Facts) -> Outcome {
-    let code = WarningCode::NodeNameHeld;
-    let Some(warning) = facts.warnings.get(&code).filter(|_| !facts.is_current) else {
-        return Outcome::Passed;
-    };
-    let said = Readiness::new(Reason::Formed, warning.line.clone());
-    Outcome::Failed(Problem::caused_by(said, code, &warning.advice))
+pub(in crate::why) fn node_name(facts: &Facts) -> Option<Problem> {
+    Problem::of_warning(Reason::Formed, WarningCode::NodeNameHeld, facts)
+        .filter(|_| !facts.is_current)
 }
 
 /// The agent has applied what was committed, and its node is in the catalog. A server that is meant
 /// to vote also votes.
-pub(in crate::why) fn catch_up(facts: &Facts) -> Outcome {
-    let behind = facts
-        .cluster
-        .filter(|_| !facts.is_current || facts.awaited.is_some());
-    let describe = |cluster| match facts.awaited {
-        Some(Awaited::Vote) => Problem::with_remedy(words::awaiting_vote(cluster), VOTE_ADVICE),
-        _ => Problem::new(words::formed(cluster)),
-    };
-    behind.map(describe).into()
+pub(in crate::why) fn catch_up(facts: &Facts) -> Option<Problem> {
+    let cluster = facts.cluster?;
+    let formed = |what| Readiness::new(Reason::Formed, format!("in cluster {cluster}, {what}"));
+    match facts.awaited {
+        Some(Awaited::Vote) => Some(Problem::with_remedy(
+            formed("waiting to become a voter"),
+            VOTE_ADVICE,
+        )),
+        None if facts.is_current => None,
+        _ => Some(Problem::new(formed("catching up with its leader"))),
+    }
 }
 
 /// Names the slow disks as the cause of `effect`.
