@@ -1,5 +1,6 @@
 //! The manifest, over every order of events. The product's own code makes the decisions.
 
+mod copies;
 #[path = "../../../src/backup/decide.rs"]
 mod decide;
 #[expect(dead_code, reason = "the model computes no signatures")]
@@ -13,6 +14,7 @@ mod observed;
 #[path = "../../../src/backup/records.rs"]
 mod records;
 mod rules;
+mod shrinking;
 #[path = "../../../src/backup/stop.rs"]
 mod stop;
 mod stops;
@@ -31,7 +33,7 @@ const FIRST: ClusterId = ClusterId::new(1);
 /// The first cluster's `retry_join`.
 const PRODUCTION: &str = "servers.example";
 
-/// What the searches check. The manual names these beside its rules.
+/// What the searches check. `docs/internals/one-cluster.md` lists them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Property {
     /// Of the clusters that reach one store, only one goes on serving.
@@ -56,6 +58,10 @@ enum Property {
     StrayClientStopsNothing,
     /// A store is not restored while a client belongs to a later cluster of its lineage.
     OutdatedStoreWaits,
+    /// A record from another store stops no cluster, takes no store from one, and hides no backup.
+    CopiedRecordDecidesNothing,
+    /// New servers form no empty cluster while their store has a backup.
+    NoEmptyClusterBesideBackups,
 }
 
 fn server(raft_id: usize, machine: usize) -> Server {

@@ -16,7 +16,7 @@ use super::{FIRST, Property, first_manifest, observed, server};
 /// More than a manifest or an agent's record can name.
 const NIGHTS: usize = 100;
 
-/// A rule to leave out. Version 0.8 had neither.
+/// A rule to leave out. Version 0.8 had none of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Without {
     Nothing,
@@ -24,6 +24,10 @@ enum Without {
     Lineage,
     /// The servers never ignore a client.
     Ignoring,
+    /// The servers believe an id that they have not signed.
+    Signature,
+    /// A drill counts as a move.
+    Purpose,
 }
 
 /// What an operator does in a morning.
@@ -34,6 +38,11 @@ enum Operator {
     Drills,
     /// Runs `replace-cluster` for the client's cluster.
     Overrules,
+}
+
+/// The id of a later cluster, which a client has made up.
+fn invented() -> ClusterId {
+    (0..=NIGHTS).fold(FIRST, |last, _| last.successor(0))
 }
 
 /// A store, with the record of the servers that have last restored from it.
@@ -63,6 +72,9 @@ impl Site {
         (seen.cloud, seen.answer) = (Some(CloudReport::Gone), Answer::Silence);
         seen.heard = client.into_iter().collect();
         seen.proven.clone_from(&seen.heard);
+        if self.without != Without::Signature {
+            seen.proven.remove(&invented());
+        }
         seen.addresses = self.manifest.addresses.clone().unwrap();
         match operator {
             Operator::Absent => {}
@@ -72,7 +84,7 @@ impl Site {
                     given_to: own.clone(),
                     cluster: self.manifest.cluster,
                     backup: None,
-                    purpose: Some(Purpose::Drill),
+                    purpose: (self.without != Without::Purpose).then_some(Purpose::Drill),
                 })));
             }
         }
@@ -142,6 +154,7 @@ fn violations(without: Without) -> BTreeSet<Property> {
     let strays = [
         drills.nights()[NIGHTS].manifest.cluster,
         ClusterId::new(FIRST.bits() + 1),
+        invented(),
     ];
     let mut found = BTreeSet::new();
     let mut check = |holds: bool, property| found.extend((!holds).then_some(property));
@@ -181,6 +194,10 @@ fn each_rule_is_needed() {
         violations(Without::Ignoring),
         [locked_out, Property::StrayClientStopsNothing].into()
     );
+    for without in [Without::Signature, Without::Purpose] {
+        let stopped = [Property::StrayClientStopsNothing];
+        assert_eq!(violations(without), stopped.into(), "{without:?}");
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_base::types::ClusterId;
 
-use super::decide::{Stage, decide};
+use super::decide::{Cause, Stage, decide};
 use super::manifest::{Manifest, Order};
 use super::observed::{Answer, CloudReport, Member, Role};
 use super::records::{Backup, Name, Position, Server, SuccessorRecord};
@@ -21,6 +21,8 @@ use super::{
 const RECORDS_MAX: u64 = 6;
 const SNAPSHOT: Position = position(1, 1);
 const RECOVERED: ClusterId = ClusterId::new(2);
+/// What blank servers form if they do not restore.
+const EMPTY: ClusterId = ClusterId::new(3);
 
 /// A rule to leave out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,10 +32,12 @@ enum Without {
     Fence,
     Condition,
     RevertCheck,
-    /// The manifests only provider strings.
+    /// The manifest records only provider strings.
     Addresses,
     /// A recorded predecessor counts as an operator's command.
     TestsAfterRecovery,
+    /// New servers do not look into the store, as in version 0.8 without `restore_at_bootstrap`.
+    LookIntoStore,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -224,7 +228,9 @@ impl World {
                 backup: self.newest.name,
                 index: manifest.next_index(),
             },
+            Kind::BlankOf06 if group.cluster.is_none() => Stage::Blocked(Cause::Replaced),
             Kind::BlankOf06 => Stage::Idle,
+            Kind::Blank if self.without == Without::LookIntoStore => Stage::Idle,
             _ => decide(&seen),
         }
     }
@@ -263,6 +269,7 @@ impl World {
                 };
                 group.sent = Some(Sent::Claim(manifest.cluster, claim));
             }
+            Stage::Idle if group.cluster.is_none() => group.cluster = Some(EMPTY),
             Stage::Idle => {
                 group.has_moved = false;
                 group.awaits_restore &= !group
@@ -389,6 +396,9 @@ impl World {
     }
 
     fn violation(&self) -> Option<Property> {
+        if self.groups.iter().any(|group| group.cluster == Some(EMPTY)) {
+            return Some(Property::NoEmptyClusterBesideBackups);
+        }
         if self.link == Link::Unbroken
             && self.manifest().has_replaced(FIRST, &self.groups[0].server)
         {
@@ -491,6 +501,11 @@ fn each_rule_is_needed() {
             Property::LivingClusterIsKept,
         ),
         (Without::Fence, Kind::Blank, Property::OneClusterServes),
+        (
+            Without::LookIntoStore,
+            Kind::Blank,
+            Property::NoEmptyClusterBesideBackups,
+        ),
         (Without::Condition, Kind::Copy, Property::OneClusterServes),
         (Without::RevertCheck, Kind::Copy, Property::LossIsReported),
         (
