@@ -474,3 +474,151 @@ fn last_backup_lists_the_servers_that_the_leader_could_not() {
     manifest.note_stop(OLD, &stop, &servers("old", &[1, 3]));
     assert_eq!(manifest.servers, servers("old", &[1, 2, 3]));
 }
+
+/// The first of two survivors of three servers, at `position`, beside one blank replacement.
+fn surviving(position: Position, manifest: Manifest) -> Observed {
+    let survivor = Member {
+        position,
+        ..member(Role::Survivor)
+    };
+    let mut observed = observed(servers("a", &[1, 2]), Some(survivor), manifest);
+    observed.peers.push(Peer {
+        server: servers("b", &[4]).remove(0),
+        cluster: None,
+        restores: true,
+        knows_of_backup: true,
+    });
+    observed
+}
+
+#[test]
+fn survivors_ask_about_every_server_that_they_or_the_store_know_and_list_only_themselves() {
+    let mut observed = surviving(Position::at(50), serving());
+    let configured = &mut observed.member.as_mut().unwrap().servers;
+    *configured = servers("a", &[1, 2, 5, 6]);
+    assert_eq!(decide(&observed), Stage::AskCloud(servers("a", &[3, 5, 6])));
+    let manifest = taken_over(observed);
+    assert!(manifest.is_lost());
+    assert_eq!(manifest.servers, servers("a", &[2, 1]));
+}
+
+#[test]
+fn only_a_half_added_server_relies_on_more_than_half_of_the_listed_servers() {
+    for (listed, configured, waits) in [
+        (&[1, 2, 3][..], &[][..], true),
+        (&[1, 2, 3, 5], &[], false),
+        (&[1, 2, 3], &[1, 2, 3], false),
+    ] {
+        let mut observed = surviving(Position::at(50), serving());
+        observed.manifest.as_mut().unwrap().servers = servers("a", listed);
+        observed.member.as_mut().unwrap().servers = servers("a", configured);
+        assert_eq!(decide(&observed) == Stage::Idle, waits, "{listed:?}");
+    }
+    let five = Manifest {
+        servers: servers("a", &[1, 2, 3, 5, 6]),
+        ..serving()
+    };
+    let added = Member {
+        servers: Vec::new(),
+        ..member(Role::Survivor)
+    };
+    let majority = observed(servers("a", &[1, 2, 3]), Some(added), five);
+    assert_eq!(decide(&majority), Stage::Idle);
+}
+
+#[test]
+fn survivor_uploads_only_a_log_that_is_better_than_the_backup_and_lacks_no_committed_write() {
+    let at = |term, index| Position {
+        term: Some(term),
+        ..Position::at(index)
+    };
+    let newest = Backup::at(backup(OWN, 60).name, at(2, 60));
+    let declared = Manifest {
+        phase: lost(),
+        ..serving()
+    };
+    for (own, has_other_key, expected) in [
+        (at(2, 61), false, Stage::Upload),
+        (at(3, 55), false, Stage::Upload),
+        (at(2, 60), false, Stage::HandOver),
+        (at(3, 49), false, Stage::HandOver),
+        (at(2, 61), true, Stage::Blocked(Cause::OtherKey)),
+    ] {
+        let mut observed = surviving(own, declared.clone());
+        observed.member.as_mut().unwrap().is_fenced = true;
+        let stored = observed.stored.as_mut().unwrap();
+        (stored.newest, stored.has_other_key) = (Some(newest), has_other_key);
+        // It first records the newest backup, so that a late upload cannot hide it.
+        let recorded = written(&observed);
+        assert_eq!(
+            (recorded.backup, recorded.inherited.len()),
+            (Some(newest), 2)
+        );
+        observed.manifest = Some(recorded);
+        assert_eq!(decide(&observed), expected, "{own:?}");
+    }
+}
+
+/// What a blank server writes once nobody has objected to the order to restore this backup.
+fn ordered(before: &Manifest, chosen: Backup) -> Manifest {
+    let blank = servers("b", &[4]);
+    let order = Order {
+        given_to: blank[0].clone(),
+        cluster: chosen.name.cluster,
+        backup: Some(chosen),
+        purpose: None,
+    };
+    let mut observed = observed(blank, None, before.challenged(Some(order)));
+    observed.answer = Answer::Silence;
+    written(&observed)
+}
+
+#[test]
+fn older_backup_is_restored_above_every_index_and_the_newer_one_is_not_pruned() {
+    let older = backup(OWN, 40);
+    let manifest = ordered(&serving(), older);
+    assert_eq!(
+        (manifest.cluster, manifest.backup, manifest.index),
+        (OWN, Some(older), 50)
+    );
+    assert_eq!(manifest.inherited, [older.name]);
+    assert!(manifest.rivals.is_empty() && manifest.challenge.is_none());
+}
+
+#[test]
+fn chosen_rival_swaps_places_with_the_cluster_of_the_manifest() {
+    let serving_too = ClusterId::new(4);
+    let before = Manifest {
+        rivals: [OTHER, serving_too].into(),
+        predecessors: [OTHER, serving_too, OLD]
+            .map(|old| predecessor(old, false, None))
+            .into(),
+        inherited: vec![backup(OLD, 30).name],
+        ..serving()
+    };
+    let manifest = ordered(&before, backup(OTHER, 70));
+    assert_eq!((manifest.cluster, manifest.index), (OTHER, 70));
+    assert_eq!(manifest.rivals, [OWN, serving_too].into());
+    assert_eq!(
+        manifest.predecessors,
+        [
+            predecessor(serving_too, false, None),
+            predecessor(OLD, true, None)
+        ]
+    );
+    assert!(manifest.inherited.is_empty());
+}
+
+#[test]
+fn drill_whose_servers_are_lost_before_the_restore_still_starts_a_lineage() {
+    let of_drill = Manifest {
+        phase: Phase::Lost {
+            declared_by: servers("b", &[4]).remove(0),
+            committed: Position::at(50),
+            ends_lineage: true,
+        },
+        ..serving()
+    };
+    let manifest = taken_over(observed(servers("c", &[7]), None, of_drill));
+    assert_eq!(manifest.last_of_lineage(&[].into()), None);
+}
