@@ -24,8 +24,7 @@ pub use client::{
     Access, AccessError, Client, ClientError, Got, Seen, Token, noting_acls, plain_http,
 };
 pub use json::agent::{
-    MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson, SelfConfigJson, SelfJson,
-    VersionJson,
+    MemberJson, RaftConfigurationJson, RaftServerJson, SelfConfigJson, SelfJson, VersionJson,
 };
 pub use json::autopilot::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,

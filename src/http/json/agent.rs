@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 
 use quorate_api::node::{Own, RaftConfiguration, RaftPeer, Stats};
 use quorate_base::types::{Announcement, CONSUL_VERSION, Member, NodeId, Role};
-use quorate_state::NodeEntry;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -205,52 +204,6 @@ pub struct VersionJson {
     /// The FIPS 140 mode of the build; empty if there is none.
     #[serde(rename = "FIPS")]
     pub fips: String,
-}
-
-/// A node of the catalog.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct NodeJson {
-    /// Id of the node.
-    #[serde(rename = "ID")]
-    pub id: String,
-    /// Its name.
-    pub node: String,
-    /// Its address.
-    pub address: String,
-    /// The datacenter.
-    pub datacenter: String,
-    /// The node's address, repeated under the `lan` and `wan` tags.
-    pub tagged_addresses: BTreeMap<String, String>,
-    /// The configured metadata and the program's version.
-    pub meta: BTreeMap<String, String>,
-    /// The raft index of its first registration.
-    pub create_index: u64,
-    /// The raft index of its last change.
-    pub modify_index: u64,
-}
-
-impl From<NodeEntry> for NodeJson {
-    fn from(entry: NodeEntry) -> Self {
-        let record = entry.record;
-        let address = record.address.to_string();
-        let kinds = if record.address.is_ipv4() {
-            ["lan", "lan_ipv4", "wan", "wan_ipv4"]
-        } else {
-            ["lan", "lan_ipv6", "wan", "wan_ipv6"]
-        };
-        let tagged = kinds.map(|kind| (kind.to_owned(), address.clone()));
-        Self {
-            id: record.id.to_string(),
-            node: record.name.to_string(),
-            address,
-            datacenter: record.datacenter,
-            tagged_addresses: tagged.into(),
-            meta: record.meta.into_iter().collect(),
-            create_index: entry.create_index,
-            modify_index: entry.modify_index,
-        }
-    }
 }
 
 /// The raft configuration.
