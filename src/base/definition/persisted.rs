@@ -26,12 +26,6 @@ pub struct StoredCheck {
 /// Serializes a service for its file in the data directory.
 pub fn encode_service(service: &Service) -> Value {
     let object = |text: &str| serde_json::from_str(text).unwrap_or_else(|_empty| json!({}));
-    let tagged = service.tagged_addresses.iter().map(|(name, tagged)| {
-        let address = json!({"Address": tagged.address, "Port": tagged.port});
-        (name.clone(), address)
-    });
-    let locality = service.locality.as_ref();
-    let locality = locality.map(|place| json!({"Region": place.region, "Zone": place.zone}));
     // Consul has the ports beside `Connect`, and leaves an empty list out.
     let mut connect: Map<String, Value> =
         serde_json::from_str(&service.connect).unwrap_or_default();
@@ -44,16 +38,13 @@ pub fn encode_service(service: &Service) -> Value {
             "Service": service.name,
             "Tags": service.tags,
             "Address": service.address,
-            "TaggedAddresses": tagged.collect::<Map<String, Value>>(),
+            "TaggedAddresses": service.tagged_addresses,
             "Meta": service.meta,
             "Port": service.port,
             "SocketPath": service.socket_path,
-            "Weights": {
-                "Passing": service.weights.passing,
-                "Warning": service.weights.warning,
-            },
+            "Weights": service.weights,
             "EnableTagOverride": service.enable_tag_override,
-            "Locality": locality,
+            "Locality": service.locality,
             "Proxy": object(&service.proxy),
             "Connect": connect,
         },

@@ -87,7 +87,7 @@ pub(super) fn read(
         port: from.number("Port")?.unwrap_or(0),
         socket_path: from.text("SocketPath")?,
         meta: from.map("Meta")?,
-        tagged_addresses: tagged_addresses(from)?,
+        tagged_addresses: ServiceAddress::read_tagged(from)?,
         weights: weights(from, warning)?,
         enable_tag_override: from.flag("EnableTagOverride")?,
         proxy: as_text(from.take("Proxy")),
@@ -121,18 +121,6 @@ fn connect(from: &mut Loose) -> Result<(String, bool), LooseError> {
     let is_native = connect.flag("Native")?;
     let text = if is_native { r#"{"Native":true}"# } else { "" };
     Ok((text.to_owned(), connect.has("SidecarService")))
-}
-
-fn tagged_addresses(from: &mut Loose) -> Result<BTreeMap<String, ServiceAddress>, LooseError> {
-    let mut addresses = BTreeMap::new();
-    for (name, mut one) in from.named_objects("TaggedAddresses")? {
-        let address = ServiceAddress {
-            address: one.text("Address")?,
-            port: one.number("Port")?.unwrap_or(0),
-        };
-        addresses.insert(name, address);
-    }
-    Ok(addresses)
 }
 
 /// Fills in missing tagged addresses, as Consul does. An IPv4 service address becomes the default

@@ -3,6 +3,8 @@
 //! Some fields, such as a proxy's settings, hold arbitrary JSON that the agent never interprets.
 //! The JSON is stored as a string, because the raft log and RPCs are encoded with postcard, and
 //! postcard does not support untyped values.
+//!
+//! postcard ignores field names, so the small parts of a service serialize with the API's names.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,6 +12,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+
+use super::{Loose, LooseError};
 
 /// The id of the check that marks a node as being in maintenance, and how that of a service begins.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
@@ -118,6 +122,7 @@ pub struct ServicePort {
 
 /// A tagged address of a service, such as its `lan` or `wan` address.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all(serialize = "PascalCase"))]
 pub struct ServiceAddress {
     /// IP address or host name.
     pub address: String,
@@ -125,8 +130,25 @@ pub struct ServiceAddress {
     pub port: u16,
 }
 
+impl ServiceAddress {
+    /// Takes the field `TaggedAddresses` out of the JSON of a service.
+    ///
+    /// # Errors
+    /// A value has the wrong type.
+    pub fn read_tagged(service: &mut Loose) -> Result<BTreeMap<String, Self>, LooseError> {
+        let mut addresses = BTreeMap::new();
+        for (name, mut tagged) in service.named_objects("TaggedAddresses")? {
+            let address = tagged.text("Address")?;
+            let port = tagged.number("Port")?.unwrap_or(0);
+            addresses.insert(name, Self { address, port });
+        }
+        Ok(addresses)
+    }
+}
+
 /// An instance's weight in DNS SRV records, depending on its health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all(serialize = "PascalCase"))]
 pub struct Weights {
     /// The weight while all checks of the instance pass.
     pub passing: u32,
@@ -145,6 +167,7 @@ impl Default for Weights {
 
 /// Region and zone of a cloud.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all(serialize = "PascalCase"))]
 pub struct Locality {
     /// The region.
     pub region: String,

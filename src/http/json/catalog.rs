@@ -22,30 +22,9 @@ pub(crate) struct CatalogNodeJson {
     tagged_addresses: BTreeMap<String, String>,
     meta: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    locality: Option<LocalityJson>,
+    locality: Option<Locality>,
     create_index: u64,
     modify_index: u64,
-}
-
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct LocalityJson {
-    region: String,
-    zone: String,
-}
-
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ServiceAddressJson {
-    address: String,
-    port: u16,
-}
-
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct WeightsJson {
-    passing: u32,
-    warning: u32,
 }
 
 /// A service instance without node fields, for responses that describe the node separately.
@@ -60,20 +39,20 @@ pub(crate) struct NodeServiceJson {
     tags: Vec<String>,
     address: String,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    tagged_addresses: BTreeMap<String, ServiceAddressJson>,
+    tagged_addresses: BTreeMap<String, ServiceAddress>,
     meta: BTreeMap<String, String>,
     port: u16,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ports: Vec<ServicePort>,
     #[serde(skip_serializing_if = "String::is_empty")]
     socket_path: String,
-    weights: WeightsJson,
+    weights: Weights,
     enable_tag_override: bool,
     proxy: Value,
     connect: Value,
     peer_name: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    locality: Option<LocalityJson>,
+    locality: Option<Locality>,
     create_index: u64,
     modify_index: u64,
 }
@@ -96,8 +75,8 @@ pub(crate) struct ServiceNodeJson {
     service_tags: Vec<String>,
     service_address: String,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    service_tagged_addresses: BTreeMap<String, ServiceAddressJson>,
-    service_weights: WeightsJson,
+    service_tagged_addresses: BTreeMap<String, ServiceAddress>,
+    service_weights: Weights,
     service_meta: BTreeMap<String, String>,
     service_port: u16,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -106,7 +85,7 @@ pub(crate) struct ServiceNodeJson {
     service_enable_tag_override: bool,
     service_proxy: Value,
     service_connect: Value,
-    service_locality: Option<LocalityJson>,
+    service_locality: Option<Locality>,
     create_index: u64,
     modify_index: u64,
 }
@@ -191,7 +170,7 @@ impl From<&CatalogNode> for CatalogNodeJson {
             datacenter: info.datacenter,
             tagged_addresses: info.tagged_addresses,
             meta: info.meta,
-            locality: info.locality.map(locality),
+            locality: info.locality,
             create_index: node.create_index,
             modify_index: node.modify_index,
         }
@@ -206,17 +185,17 @@ impl From<&ServiceEntry> for NodeServiceJson {
             service: service.name,
             tags: service.tags,
             address: service.address,
-            tagged_addresses: addresses(service.tagged_addresses),
+            tagged_addresses: service.tagged_addresses,
             meta: service.meta,
             port: service.port,
             ports: entry.service.ports(),
             socket_path: service.socket_path,
-            weights: weights(service.weights),
+            weights: service.weights,
             enable_tag_override: service.enable_tag_override,
             proxy: proxy(&service.proxy),
             connect: object(&service.connect, CONNECT),
             peer_name: "",
-            locality: service.locality.map(locality),
+            locality: service.locality,
             kind: service.kind,
             create_index: entry.create_index,
             modify_index: entry.modify_index,
@@ -328,28 +307,6 @@ impl From<&SessionEntry> for SessionJson {
             create_index: entry.create_index,
             modify_index: entry.modify_index,
         }
-    }
-}
-
-fn locality(place: Locality) -> LocalityJson {
-    LocalityJson {
-        region: place.region,
-        zone: place.zone,
-    }
-}
-
-fn addresses(addresses: BTreeMap<String, ServiceAddress>) -> BTreeMap<String, ServiceAddressJson> {
-    let shaped = addresses.into_iter().map(|(name, address)| {
-        let ServiceAddress { address, port } = address;
-        (name, ServiceAddressJson { address, port })
-    });
-    shaped.collect()
-}
-
-const fn weights(weights: Weights) -> WeightsJson {
-    WeightsJson {
-        passing: weights.passing,
-        warning: weights.warning,
     }
 }
 

@@ -1,6 +1,5 @@
 //! Parses the JSON request bodies that describe nodes, services, checks and sessions.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_base::definition::read_ports;
@@ -120,7 +119,7 @@ pub(crate) fn service_of(body: &mut Loose) -> Result<Service, Refusal> {
         port: body.number("Port")?.unwrap_or_default(),
         socket_path: body.text("SocketPath")?,
         meta: body.map("Meta")?,
-        tagged_addresses: tagged_addresses(body)?,
+        tagged_addresses: ServiceAddress::read_tagged(body)?,
         weights: weights(body)?,
         enable_tag_override: body.flag("EnableTagOverride")?,
         proxy: stored_json(body, "Proxy", PROXY)?,
@@ -285,18 +284,6 @@ fn lock_delay(body: &mut Loose) -> Result<Duration, Refusal> {
         _ => delay,
     });
     delay.ok_or_else(|| Refusal::decode(&"LockDelay: a duration such as 15s is expected"))
-}
-
-fn tagged_addresses(body: &mut Loose) -> Result<BTreeMap<String, ServiceAddress>, Refusal> {
-    let given = body.named_objects("TaggedAddresses")?;
-    let addresses = given.into_iter().map(|(name, mut address)| {
-        let address = ServiceAddress {
-            address: address.text("Address")?,
-            port: address.number("Port")?.unwrap_or_default(),
-        };
-        Ok((name, address))
-    });
-    addresses.collect()
 }
 
 fn weights(body: &mut Loose) -> Result<Weights, Refusal> {

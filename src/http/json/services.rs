@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_base::types::{Health, Service, ServicePort};
+use quorate_base::types::{Health, Locality, Service, ServiceAddress, ServicePort, Weights};
 use quorate_services::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use quorate_state::CheckEntry;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::json::content_hash::content_hash;
 use crate::json::schema::{self, CONNECT, PROXY};
@@ -30,8 +30,8 @@ pub(crate) struct AgentServiceJson {
     #[serde(skip_serializing_if = "String::is_empty")]
     socket_path: String,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    tagged_addresses: BTreeMap<String, Value>,
-    weights: Value,
+    tagged_addresses: BTreeMap<String, ServiceAddress>,
+    weights: Weights,
     enable_tag_override: bool,
     #[serde(skip_serializing_if = "String::is_empty")]
     content_hash: String,
@@ -41,16 +41,11 @@ pub(crate) struct AgentServiceJson {
     connect: Option<Value>,
     datacenter: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    locality: Option<Value>,
+    locality: Option<Locality>,
 }
 
 impl AgentServiceJson {
     pub(crate) fn new(service: &Service, datacenter: &str) -> Self {
-        let tagged = service.tagged_addresses.iter().map(|(name, tagged)| {
-            let address = json!({"Address": tagged.address, "Port": tagged.port});
-            (name.clone(), address)
-        });
-        let locality = service.locality.as_ref();
         Self {
             kind: service.kind.clone(),
             id: service.id.clone(),
@@ -61,17 +56,14 @@ impl AgentServiceJson {
             ports: service.ports(),
             address: service.address.clone(),
             socket_path: service.socket_path.clone(),
-            tagged_addresses: tagged.collect(),
-            weights: json!({
-                "Passing": service.weights.passing,
-                "Warning": service.weights.warning,
-            }),
+            tagged_addresses: service.tagged_addresses.clone(),
+            weights: service.weights,
             enable_tag_override: service.enable_tag_override,
             content_hash: String::new(),
             proxy: schema::show(&service.proxy, PROXY),
             connect: schema::show(&service.connect, CONNECT),
             datacenter: datacenter.to_owned(),
-            locality: locality.map(|place| json!({"Region": place.region, "Zone": place.zone})),
+            locality: service.locality.clone(),
         }
     }
 
