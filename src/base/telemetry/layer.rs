@@ -1,7 +1,6 @@
 //! Converts `tracing` events and spans to log lines.
 
 use std::fmt;
-use std::io::Write;
 use std::time::SystemTime;
 
 use serde_json::Value;
@@ -9,30 +8,25 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::Layer;
-use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::Context;
 use tracing_subscriber::registry::{LookupSpan, Scope};
 
+use super::Level;
 use super::line::{Fields, Format, Line};
 
 /// A `tracing` layer that writes each event as one log line. The line includes the fields of the
 /// enclosing spans.
 #[derive(Debug)]
 pub(super) struct Lines<W> {
-    format: Format,
-    writer: W,
-}
-
-impl<W> Lines<W> {
-    pub(super) const fn new(format: Format, writer: W) -> Self {
-        Self { format, writer }
-    }
+    pub(super) format: Format,
+    /// Receives each line, with its level.
+    pub(super) write: W,
 }
 
 impl<S, W> Layer<S> for Lines<W>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
-    W: for<'w> MakeWriter<'w> + 'static,
+    W: Fn(Level, &[u8]) + 'static,
 {
     fn on_new_span(&self, attrs: &Attributes<'_>, id: &Id, ctx: Context<'_, S>) {
         if let Some(span) = ctx.span(id) {
@@ -51,14 +45,8 @@ where
     }
 
     fn on_event(&self, event: &Event<'_>, ctx: Context<'_, S>) {
-        let (line, metadata) = (format_line(event, &ctx), event.metadata());
-        let text = line.render(self.format);
-        // There is nowhere to report a failure to write the log.
-        drop(
-            self.writer
-                .make_writer_for(metadata)
-                .write_all(text.as_bytes()),
-        );
+        let line = format_line(event, &ctx);
+        (self.write)(line.level, line.render(self.format).as_bytes());
     }
 }
 

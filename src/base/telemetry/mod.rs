@@ -43,7 +43,7 @@ pub use file::{Rotation, active_log_file};
 pub use level::{Level, LevelError};
 pub use line::Format;
 pub use monitor::Monitor;
-pub use outputs::{LineWriter, LogFileError, Outputs};
+pub use outputs::{LogFileError, Outputs};
 pub use syslog::Facility;
 pub use time::rfc3339;
 
@@ -52,7 +52,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tracing::Subscriber;
 use tracing::subscriber::SetGlobalDefaultError;
 use tracing_subscriber::filter::Targets;
-use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Layer, Registry, reload};
@@ -97,7 +96,8 @@ impl Dial {
 ///
 /// [`LogError`] if a global subscriber is already installed.
 pub fn init(level: Level, format: Format, outputs: Outputs) -> Result<Dial, LogError> {
-    let (subscriber, dial) = reloadable(level, format, outputs);
+    let write = move |level, line: &[u8]| outputs.write(level, line);
+    let (subscriber, dial) = reloadable(level, format, write);
     let subscriber = subscriber.with(monitor::layer());
     tracing::subscriber::set_global_default(subscriber).map_err(|source| LogError { source })?;
     Ok(dial)
@@ -106,16 +106,16 @@ pub fn init(level: Level, format: Format, outputs: Outputs) -> Result<Dial, LogE
 fn reloadable<W>(
     level: Level,
     format: Format,
-    writer: W,
+    write: W,
 ) -> (
     impl Subscriber + for<'span> LookupSpan<'span> + Send + Sync,
     Dial,
 )
 where
-    W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
+    W: Fn(Level, &[u8]) + Send + Sync + 'static,
 {
     let (filter, handle) = reload::Layer::new(targets_for(level));
-    let lines = Lines::new(format, writer).with_filter(filter);
+    let lines = Lines { format, write }.with_filter(filter);
     (Registry::default().with(lines), Dial(handle))
 }
 
@@ -134,7 +134,7 @@ fn targets_for(level: Level) -> Targets {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{self, Write};
+    use std::io;
     use std::sync::{Arc, Mutex};
 
     use super::*;
@@ -143,18 +143,12 @@ mod tests {
     #[derive(Clone, Default)]
     struct Captured(Arc<Mutex<Vec<u8>>>);
 
-    impl Write for Captured {
-        fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
-            self.0.lock().unwrap().extend_from_slice(buf);
-            Ok(buf.len())
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-
     impl Captured {
+        fn writer(&self) -> impl Fn(Level, &[u8]) + Send + Sync + use<> {
+            let log = Arc::clone(&self.0);
+            move |_level, line: &[u8]| log.lock().unwrap().extend_from_slice(line)
+        }
+
         /// The lines, without their times.
         fn lines(&self, time_chars: usize) -> Vec<String> {
             let text = String::from_utf8(self.0.lock().unwrap().clone()).unwrap();
@@ -166,11 +160,7 @@ mod tests {
 
     fn logged(level: Level, format: Format, what: impl FnOnce()) -> Captured {
         let log = Captured::default();
-        let writer = log.clone();
-        tracing::subscriber::with_default(
-            reloadable(level, format, move || writer.clone()).0,
-            what,
-        );
+        tracing::subscriber::with_default(reloadable(level, format, log.writer()).0, what);
         log
     }
 
@@ -250,8 +240,7 @@ mod tests {
     #[test]
     fn level_can_be_changed_at_runtime() {
         let log = Captured::default();
-        let writer = log.clone();
-        let (subscriber, dial) = reloadable(Level::Warn, Format::Text, move || writer.clone());
+        let (subscriber, dial) = reloadable(Level::Warn, Format::Text, log.writer());
         tracing::subscriber::with_default(subscriber, || {
             for (level, text) in [(Level::Info, "a"), (Level::Error, "b"), (Level::Info, "c")] {
                 dial.set(level);

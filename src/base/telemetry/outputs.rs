@@ -4,9 +4,6 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use tracing::Metadata;
-use tracing_subscriber::fmt::MakeWriter;
-
 use super::Level;
 use super::file::{LogFile, Rotation};
 use super::syslog::{Facility, Syslog};
@@ -52,49 +49,16 @@ impl Outputs {
             ..self
         }
     }
-}
 
-/// Writes one line to every output.
-#[derive(Debug)]
-pub struct LineWriter<'a> {
-    outputs: &'a Outputs,
-    level: Level,
-}
-
-impl<'a> MakeWriter<'a> for Outputs {
-    type Writer = LineWriter<'a>;
-
-    fn make_writer(&'a self) -> LineWriter<'a> {
-        LineWriter {
-            outputs: self,
-            level: Level::Info,
+    /// Writes a log line to every output. A failing output does not affect the others, and there is
+    /// nowhere to report its failure.
+    pub(super) fn write(&self, level: Level, line: &[u8]) {
+        drop(io::stdout().write_all(line));
+        if let Some(file) = &self.file {
+            drop(lock(file).write_line(line));
         }
-    }
-
-    fn make_writer_for(&'a self, meta: &Metadata<'_>) -> LineWriter<'a> {
-        LineWriter {
-            outputs: self,
-            level: (*meta.level()).into(),
+        if let Some(syslog) = &self.syslog {
+            lock(syslog).send(level, line);
         }
-    }
-}
-
-impl Write for LineWriter<'_> {
-    /// Writes a log line to every output. A failing output does not affect the others.
-    fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
-        let printed = io::stdout().write_all(buf);
-        if let Some(file) = &self.outputs.file {
-            let mut file = lock(file);
-            drop(file.write_line(buf));
-        }
-        if let Some(syslog) = &self.outputs.syslog {
-            let mut syslog = lock(syslog);
-            syslog.send(self.level, buf);
-        }
-        printed.map(|()| buf.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        io::stdout().flush()
     }
 }
