@@ -105,7 +105,6 @@ impl Default for RaftConfig {
 
 /// An invalid setting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ConfigError {
     /// The multiplier is out of range.
     #[error("raft_multiplier {value} is not between {MULTIPLIER_MIN} and {MULTIPLIER_MAX}")]
@@ -118,11 +117,8 @@ pub enum ConfigError {
     #[error("raft_snapshot_threshold must be above 0")]
     Threshold,
     /// openraft rejected the configuration derived from the settings.
-    #[error("invalid raft settings: {reason}")]
-    Refused {
-        /// The error message from openraft.
-        reason: String,
-    },
+    #[error("invalid raft settings: {0}")]
+    Refused(String),
 }
 
 /// Raft's timeouts and intervals, all scaled by `raft_multiplier`. The module documentation
@@ -261,9 +257,9 @@ impl RaftConfig {
             backoff: Some(BACKOFF.to_owned()),
             ..Config::default()
         };
-        config.validate().map_err(|error| ConfigError::Refused {
-            reason: error.to_string(),
-        })
+        config
+            .validate()
+            .map_err(|error| ConfigError::Refused(error.to_string()))
     }
 }
 

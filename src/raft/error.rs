@@ -16,7 +16,6 @@ use super::type_config::{Peer, TypeConfig};
 
 /// Raft cannot start, or has stopped.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum RaftError {
     /// A setting is invalid; nothing was opened.
     #[error("start raft")]
@@ -28,43 +27,29 @@ pub enum RaftError {
     #[error("start raft")]
     Snapshot(#[from] SnapshotError),
     /// The state cannot be restored from the log and the snapshot.
-    #[error("restore the state from log and snapshot: {reason}")]
-    Restore {
-        /// The error message from openraft.
-        reason: String,
-    },
+    #[error("restore the state from log and snapshot: {0}")]
+    Restore(String),
     /// A cluster cannot be bootstrapped here: this node already has a log, has already voted, or is
     /// not among the initial voters.
-    #[error("bootstrap a cluster: {reason}")]
-    Initialize {
-        /// The error message from openraft.
-        reason: String,
-    },
+    #[error("bootstrap a cluster: {0}")]
+    Initialize(String),
     /// Raft was shut down or failed; [`Raft::failed`](super::Raft::failed) says which.
-    #[error("raft has stopped: {reason}")]
-    Stopped {
-        /// The cause.
-        reason: String,
-    },
+    #[error("raft has stopped: {0}")]
+    Stopped(String),
 }
 
 impl RaftError {
     pub(super) fn restore(error: &impl ToString) -> Self {
-        Self::Restore {
-            reason: error.to_string(),
-        }
+        Self::Restore(error.to_string())
     }
 
     pub(super) fn stopped(fatal: &Fatal<TypeConfig>) -> Self {
-        Self::Stopped {
-            reason: root_cause(fatal),
-        }
+        Self::Stopped(root_cause(fatal))
     }
 }
 
 /// A write that was not confirmed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum WriteError {
     /// This node is not the leader; nothing was written.
     #[error("this server is not the raft leader")]
@@ -89,16 +74,12 @@ pub enum WriteError {
         max: usize,
     },
     /// Raft was shut down or failed; the write may or may not be committed.
-    #[error("raft has stopped: {reason}")]
-    Stopped {
-        /// The cause.
-        reason: String,
-    },
+    #[error("raft has stopped: {0}")]
+    Stopped(String),
 }
 
 /// A read that this node cannot serve with the requested consistency.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ReadError {
     /// This node is not the leader.
     #[error("this server is not the raft leader")]
@@ -110,16 +91,12 @@ pub enum ReadError {
     #[error("no quorum confirmed the raft leader")]
     NoQuorum,
     /// Raft was shut down or failed.
-    #[error("raft has stopped: {reason}")]
-    Stopped {
-        /// The cause.
-        reason: String,
-    },
+    #[error("raft has stopped: {0}")]
+    Stopped(String),
 }
 
 /// A failed membership change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum MembershipError {
     /// This node is not the leader; nothing was changed.
     #[error("this server is not the raft leader")]
@@ -154,22 +131,15 @@ pub enum MembershipError {
         last: u64,
     },
     /// The change would leave the cluster without a voter, or openraft rejects the change.
-    #[error("invalid change of the raft configuration: {reason}")]
-    Refused {
-        /// The error message from openraft.
-        reason: String,
-    },
+    #[error("invalid change of the raft configuration: {0}")]
+    Refused(String),
     /// Raft was shut down or failed.
-    #[error("raft has stopped: {reason}")]
-    Stopped {
-        /// The cause.
-        reason: String,
-    },
+    #[error("raft has stopped: {0}")]
+    Stopped(String),
 }
 
 /// A failed leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum TransferError {
     /// This node is not the leader.
     #[error("this server is not the raft leader")]
@@ -196,16 +166,12 @@ pub enum TransferError {
         by: RaftId,
     },
     /// Raft was shut down or failed.
-    #[error("raft has stopped: {reason}")]
-    Stopped {
-        /// The cause.
-        reason: String,
-    },
+    #[error("raft has stopped: {0}")]
+    Stopped(String),
 }
 
 /// Why a peer's message was not handled.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum HandleError {
     /// The message is for another raft node and was ignored. Either the sender has an outdated
     /// address, or this server's data directory was replaced.
@@ -217,23 +183,14 @@ pub enum HandleError {
         own: RaftId,
     },
     /// The message cannot be decoded or exceeds a limit, and was ignored.
-    #[error("malformed raft message: {reason}")]
-    Malformed {
-        /// What is wrong with the message.
-        reason: String,
-    },
+    #[error("malformed raft message: {0}")]
+    Malformed(String),
     /// Raft was shut down or failed.
-    #[error("raft has stopped: {reason}")]
-    Stopped {
-        /// The cause.
-        reason: String,
-    },
+    #[error("raft has stopped: {0}")]
+    Stopped(String),
     /// A piece of a snapshot cannot be written to disk.
-    #[error("store the received snapshot: {reason}")]
-    Store {
-        /// The cause.
-        reason: String,
-    },
+    #[error("store the received snapshot: {0}")]
+    Store(String),
     /// The message was ignored, because the disk has not finished an fsync for several seconds.
     #[error("its disk does not finish an fsync")]
     DiskHung,
@@ -241,9 +198,7 @@ pub enum HandleError {
 
 impl HandleError {
     pub(super) fn stopped(fatal: &(dyn Error + 'static)) -> Self {
-        Self::Stopped {
-            reason: root_cause(fatal),
-        }
+        Self::Stopped(root_cause(fatal))
     }
 }
 
@@ -273,10 +228,7 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for WriteError {
     fn from(error: Openraft<ClientWriteError<TypeConfig>>) -> Self {
         let refused = match error {
             OpenraftError::APIError(refused) => refused,
-            OpenraftError::Fatal(fatal) => {
-                let reason = root_cause(&fatal);
-                return Self::Stopped { reason };
-            }
+            OpenraftError::Fatal(fatal) => return Self::Stopped(root_cause(&fatal)),
         };
         match refused {
             ClientWriteError::ForwardToLeader(forward) => Self::NotLeader {
@@ -302,9 +254,7 @@ impl From<Openraft<LinearizableReadError<TypeConfig>>> for ReadError {
                 }
             }
             OpenraftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => Self::NoQuorum,
-            OpenraftError::Fatal(fatal) => Self::Stopped {
-                reason: root_cause(&fatal),
-            },
+            OpenraftError::Fatal(fatal) => Self::Stopped(root_cause(&fatal)),
         }
     }
 }
@@ -313,10 +263,7 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for MembershipError {
     fn from(error: Openraft<ClientWriteError<TypeConfig>>) -> Self {
         let refused = match error {
             OpenraftError::APIError(refused) => refused,
-            OpenraftError::Fatal(fatal) => {
-                let reason = root_cause(&fatal);
-                return Self::Stopped { reason };
-            }
+            OpenraftError::Fatal(fatal) => return Self::Stopped(root_cause(&fatal)),
         };
         let change = match refused {
             ClientWriteError::ForwardToLeader(forward) => {
@@ -336,9 +283,7 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for MembershipError {
             ChangeMembershipError::LearnerNotFound(missing) => Self::Unknown {
                 id: missing.node_id,
             },
-            other => Self::Refused {
-                reason: other.to_string(),
-            },
+            other => Self::Refused(other.to_string()),
         }
     }
 }

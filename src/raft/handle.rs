@@ -202,9 +202,9 @@ impl Raft {
     pub async fn initialize(&self, voters: BTreeMap<RaftId, Peer>) -> Result<(), RaftError> {
         let initialized = self.inner.raft.initialize(voters).await;
         initialized.map_err(|error| match error {
-            openraft::errors::RaftError::APIError(refused) => RaftError::Initialize {
-                reason: refused.to_string(),
-            },
+            openraft::errors::RaftError::APIError(refused) => {
+                RaftError::Initialize(refused.to_string())
+            }
             openraft::errors::RaftError::Fatal(fatal) => RaftError::stopped(&fatal),
         })
     }
@@ -335,9 +335,7 @@ impl Raft {
         match linearizer.try_await_ready(&self.inner.raft, max_wait).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::NoQuorum),
-            Err(fatal) => Err(ReadError::Stopped {
-                reason: root_cause(&fatal),
-            }),
+            Err(fatal) => Err(ReadError::Stopped(root_cause(&fatal))),
         }
     }
 

@@ -45,7 +45,7 @@ impl Raft {
             Ok(_) => {}
             Err(ReadError::NotLeader { leader }) => return Err(not_leader(leader)),
             Err(ReadError::NoQuorum) => return Err(not_leader(None)),
-            Err(ReadError::Stopped { reason }) => return Err(MembershipError::Stopped { reason }),
+            Err(ReadError::Stopped(reason)) => return Err(MembershipError::Stopped(reason)),
         }
         let add = |members: &mut Members| drop(members.nodes.insert(id, peer));
         self.append(add).await
@@ -146,15 +146,14 @@ impl Raft {
             .ok_or(TransferError::NoTarget)?;
         let id = target.id;
         self.revoke_lease(status.term);
-        let stopped = |reason: String| TransferError::Stopped { reason };
         let triggered = self.inner.raft.trigger().transfer_leader(id).await;
-        triggered.map_err(|fatal| stopped(root_cause(&fatal)))?;
+        triggered.map_err(|fatal| TransferError::Stopped(root_cause(&fatal)))?;
         let mut watch = self.watch_status();
         let handed_over =
             watch.wait_for(|now| now.leader.as_ref().is_some_and(|(id, _)| *id != now.id));
         let now = tokio::select! {
             biased;
-            now = handed_over => now.map_err(|error| stopped(error.to_string()))?,
+            now = handed_over => now.map_err(|error| TransferError::Stopped(error.to_string()))?,
             () = self.election_overdue(&status) => return Err(TransferError::TimedOut { id }),
         };
         match (to, now.leader) {
@@ -207,9 +206,7 @@ impl Raft {
         };
         edit(&mut members);
         let proposed = Membership::new(vec![members.voters], members.nodes);
-        let proposed = proposed.map_err(|error| MembershipError::Refused {
-            reason: error.to_string(),
-        })?;
+        let proposed = proposed.map_err(|error| MembershipError::Refused(error.to_string()))?;
         let unchanged = Precondition::LastMembershipLogId {
             last_membership_log_id: *observed.log_id(),
         };

@@ -119,9 +119,9 @@ impl Wire {
             node = None;
         }
         let Some(node) = node else {
-            return Err(TransportError::Unreachable {
-                reason: format!("nobody listens on {to}"),
-            });
+            return Err(TransportError::Unreachable(format!(
+                "nobody listens on {to}"
+            )));
         };
         let answer = node.handle(payload).await;
         self.net.travel(self.own).await;
@@ -131,7 +131,7 @@ impl Wire {
         answer.map_err(|error| {
             let reason = error.to_string();
             self.net.refusals.lock().unwrap().push(reason.clone());
-            TransportError::Refused { reason }
+            TransportError::Refused(reason)
         })
     }
 }

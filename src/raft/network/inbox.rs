@@ -149,8 +149,7 @@ impl Inbox {
 
     /// Decodes a message. Fails if it is addressed to another raft node.
     fn open(&self, payload: &[u8]) -> Result<Envelope, HandleError> {
-        let envelope: Envelope =
-            decode(payload).map_err(|reason| HandleError::Malformed { reason })?;
+        let envelope: Envelope = decode(payload).map_err(HandleError::Malformed)?;
         if envelope.target == self.own {
             return Ok(envelope);
         }
@@ -162,7 +161,6 @@ impl Inbox {
 
     /// Handles one message; see [`Raft::handle`](super::super::Raft::handle).
     pub(crate) async fn handle(&self, payload: Bytes) -> Result<Bytes, HandleError> {
-        let malformed = |reason| HandleError::Malformed { reason };
         let envelope = self.open(&payload)?;
         let reply = match envelope.request {
             Request::Append(rpc) => self.handle_append(rpc, false).await?,
@@ -179,7 +177,7 @@ impl Inbox {
                 Reply::Disk(self.disks.own())
             }
         };
-        encode(&reply).map_err(malformed)
+        encode(&reply).map_err(HandleError::Malformed)
     }
 
     async fn handle_vote(&self, candidacy: Candidacy) -> Result<Reply, HandleError> {
@@ -283,7 +281,7 @@ impl Inbox {
         }
         if *self.is_contradicted.borrow() {
             let reason = "the leader lacks entries that this server has committed".to_owned();
-            return Err(HandleError::Stopped { reason });
+            return Err(HandleError::Stopped(reason));
         }
         Ok(())
     }
@@ -329,7 +327,6 @@ impl Inbox {
     }
 
     async fn handle_piece(&self, piece: Piece) -> Result<Reply, HandleError> {
-        let malformed = |reason| HandleError::Malformed { reason };
         let (assembly, snapshots) = (Arc::clone(&self.assembly), Arc::clone(&self.snapshots));
         let (transfer, now) = (piece.transfer.clone(), Instant::now());
         self.check_leader(transfer.vote, transfer.last_log_id.into_iter())?;
@@ -339,20 +336,17 @@ impl Inbox {
         let file = match adding.await {
             Ok(Progress::Partial(have)) => return Ok(Reply::Have(have)),
             Ok(Progress::Complete(file)) => file,
-            Err(error) => {
-                let reason = error.to_string();
-                return Err(HandleError::Store { reason });
-            }
+            Err(error) => return Err(HandleError::Store(error.to_string())),
         };
         let decoding = self
             .snapshots
             .work(move || snapshot::decode(file, Path::new("the snapshot")));
         let (meta, contents) = decoding
             .await
-            .map_err(|error| malformed(error.to_string()))?;
+            .map_err(|error| HandleError::Malformed(error.to_string()))?;
         if meta.last_log_id != transfer.last_log_id {
             let reason = "snapshot does not end at the log entry that its sender announced";
-            return Err(malformed(reason.to_owned()));
+            return Err(HandleError::Malformed(reason.to_owned()));
         }
         self.check_leader(transfer.vote, contents.term_starts.iter().copied())?;
         let snapshot = Snapshot {

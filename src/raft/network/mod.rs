@@ -36,26 +36,19 @@ pub(super) const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Why a request to a peer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum TransportError {
     /// The connection could not be established or was lost. The peer may have processed the
     /// message.
-    #[error("peer is not reachable: {reason}")]
-    Unreachable {
-        /// Why the peer was not reached.
-        reason: String,
-    },
+    #[error("peer is not reachable: {0}")]
+    Unreachable(String),
     /// No response before the deadline.
     #[error("peer did not answer in time")]
     TimedOut,
     /// The peer rejected the message. The peer may be in another cluster, or may not have the raft
     /// id that the message is addressed to. It may also have declined to bootstrap a cluster with
     /// the sender.
-    #[error("peer refused the message: {reason}")]
-    Refused {
-        /// The reason that the peer gave.
-        reason: String,
-    },
+    #[error("peer refused the message: {0}")]
+    Refused(String),
 }
 
 /// Carries messages to peers.

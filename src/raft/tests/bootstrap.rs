@@ -54,10 +54,7 @@ async fn second_initialize_is_rejected() {
     let cluster = Cluster::in_memory();
     let nodes = cluster.bootstrap(&[id(1)]).await;
     let again = nodes[0].initialize(voters(&[id(1)])).await;
-    assert!(
-        matches!(again, Err(RaftError::Initialize { .. })),
-        "{again:?}"
-    );
+    assert!(matches!(again, Err(RaftError::Initialize(_))), "{again:?}");
 }
 
 #[tokio::test]
@@ -67,7 +64,7 @@ async fn initialize_without_local_node_is_rejected() {
     for set in [voters(&[id(2)]), BTreeMap::new()] {
         let founded = node.initialize(set).await;
         assert!(
-            matches!(founded, Err(RaftError::Initialize { .. })),
+            matches!(founded, Err(RaftError::Initialize(_))),
             "{founded:?}"
         );
     }

@@ -36,10 +36,7 @@ async fn malformed_message_is_rejected() {
         .handle(Bytes::from_static(b"no message"))
         .await
         .unwrap_err();
-    assert!(
-        matches!(refused, HandleError::Malformed { .. }),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, HandleError::Malformed(_)), "{refused:?}");
 }
 
 #[tokio::test]
@@ -99,7 +96,7 @@ async fn core_panic_is_reported() {
     assert_eq!(reason, "panicked");
     let refused = within(nodes[0].write(set("a", "b"))).await;
     assert!(
-        matches!(refused, Err(WriteError::Stopped { .. })),
+        matches!(refused, Err(WriteError::Stopped(_))),
         "{refused:?}"
     );
 }
@@ -127,7 +124,7 @@ async fn shutdown_is_no_failure() {
     assert!(failed.await.is_err());
     let refused = nodes[0].write(set("a", "b")).await;
     assert!(
-        matches!(refused, Err(WriteError::Stopped { .. })),
+        matches!(refused, Err(WriteError::Stopped(_))),
         "{refused:?}"
     );
 }

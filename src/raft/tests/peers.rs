@@ -98,7 +98,7 @@ async fn last_voter_cannot_be_removed() {
     let nodes = cluster.bootstrap(&[id(1)]).await;
     let removed = within(nodes[0].remove(id(1))).await;
     assert!(
-        matches!(removed, Err(MembershipError::Refused { .. })),
+        matches!(removed, Err(MembershipError::Refused(_))),
         "{removed:?}"
     );
     put(&nodes[0], "still here").await;

@@ -43,13 +43,13 @@ impl Transport for RpcTransport {
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Bytes, TransportError>> {
         async move {
-            let unreachable = |reason: String| TransportError::Unreachable { reason };
             let Some(SenderCluster {
                 cluster,
                 has_committed,
             }) = *self.sender.borrow()
             else {
-                return Err(unreachable("this server has no cluster id yet".to_owned()));
+                let reason = "this server has no cluster id yet".to_owned();
+                return Err(TransportError::Unreachable(reason));
             };
             if let Err(too_old) = self.generations.check_version(to.rpc_addr) {
                 return Err(translate(too_old.into()));
@@ -68,9 +68,7 @@ impl Transport for RpcTransport {
                 .check_raft(target, &to.name, answer.generation)
             {
                 Ok(()) => Ok(answer.message),
-                Err(stale) => Err(TransportError::Refused {
-                    reason: stale.to_string(),
-                }),
+                Err(stale) => Err(TransportError::Refused(stale.to_string())),
             }
         }
         .boxed()
@@ -80,18 +78,12 @@ impl Transport for RpcTransport {
 fn translate(error: CallError) -> TransportError {
     match error {
         CallError::Rpc(RpcError::Deadline { .. }) => TransportError::TimedOut,
-        CallError::Rpc(RpcError::Refused { source, .. }) => TransportError::Refused {
-            reason: source.reason,
-        },
-        CallError::Rpc(RpcError::ClusterConflict { conflict, .. }) => TransportError::Refused {
-            reason: conflict.to_string(),
-        },
-        CallError::Failed(error) => TransportError::Refused {
-            reason: error.to_string(),
-        },
-        other => TransportError::Unreachable {
-            reason: other.to_string(),
-        },
+        CallError::Rpc(RpcError::Refused { source, .. }) => TransportError::Refused(source.reason),
+        CallError::Rpc(RpcError::ClusterConflict { conflict, .. }) => {
+            TransportError::Refused(conflict.to_string())
+        }
+        CallError::Failed(error) => TransportError::Refused(error.to_string()),
+        other => TransportError::Unreachable(other.to_string()),
     }
 }
 

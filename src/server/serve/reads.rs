@@ -505,7 +505,7 @@ pub(super) async fn barrier(raft: &Raft, freshness: Freshness) -> Result<(), Rej
             ReadError::NotLeader { .. } => Response::NotLeader,
             // Return a retryable error: quorum may be restored or a new leader elected shortly.
             ReadError::NoQuorum => failed(NodeError::NoLeader),
-            error => failed(NodeError::Failed(error.to_string())),
+            ReadError::Stopped(_) => failed(NodeError::Failed(error.to_string())),
         })
 }
 
