@@ -54,6 +54,7 @@
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
+use quorate_base::types::duration::millis;
 
 /// The range of valid values for `performance.raft_multiplier`, as in Consul.
 const MULTIPLIER_MIN: u32 = 1;
@@ -261,10 +262,6 @@ impl RaftConfig {
             .validate()
             .map_err(|error| ConfigError::Refused(error.to_string()))
     }
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
