@@ -23,11 +23,7 @@ pub mod limits;
 mod map;
 pub mod operator_limits;
 pub mod parts;
-#[cfg(test)]
-mod pinned_log;
 mod prepared;
-#[cfg(test)]
-mod properties;
 mod query;
 mod reading;
 pub mod releases;

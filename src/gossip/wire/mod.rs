@@ -6,7 +6,7 @@
 mod datagram;
 mod message;
 #[cfg(test)]
-mod pinned;
+mod pinned_tests;
 mod position;
 mod record;
 mod stream;

@@ -16,13 +16,13 @@ use quorate_formats::{pin_lines, samples};
 use ring::digest::{Context, SHA256};
 use serde_json::json;
 
-use super::acl::tests::{id, policy, token};
-use super::acl::{Primary, Pull, Scope};
-use super::codec::Layout;
-use super::enrolment::tests::admission;
-use super::enrolment::{Basis, JoinToken, Method, NodeCa, Replacement};
-use super::testing::{check, delete, delete_tree, lock, on_node, register, service, session, set};
-use super::*;
+use crate::acl::tests::{id, policy, token};
+use crate::acl::{Primary, Pull, Scope};
+use crate::codec::Layout;
+use crate::enrolment::tests::admission;
+use crate::enrolment::{Basis, JoinToken, Method, NodeCa, Replacement};
+use crate::testing::{check, delete, delete_tree, lock, on_node, register, service, session, set};
+use crate::*;
 
 type WriteLog = fn(&mut Log);
 

@@ -1,5 +1,8 @@
 //! Example-based tests of commands and queries.
 
+mod pinned_log;
+mod properties;
+
 use bytes::Bytes;
 use quorate_base::types::{Health, NodeId, SessionId};
 

@@ -8,8 +8,8 @@ use quorate_base::types::{
     AutopilotConfig, Check, Coordinate, Health, NodeId, RaftId, Service, SessionId,
 };
 
-use super::testing::{delete, delete_tree, lock, on_node, register, session, set};
-use super::*;
+use crate::testing::{delete, delete_tree, lock, on_node, register, session, set};
+use crate::*;
 
 /// Picks a key from a small set in which some keys are prefixes of others.
 fn any_key() -> impl Strategy<Value = String> {
