@@ -318,10 +318,7 @@ impl Components {
     /// Whether the server at `addr` leads a configuration without `own`. A leader shows another server
     /// its configuration only once that is committed.
     async fn leads_without(&self, addr: SocketAddr, own: RaftId) -> bool {
-        let caller = ApiCaller {
-            is_server: true,
-            ..ApiCaller::default()
-        };
+        let caller = ApiCaller::server();
         let asked = call::raft_configuration(false).send_for(
             &caller,
             self.router.pool(),

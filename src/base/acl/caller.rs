@@ -128,6 +128,14 @@ impl ApiCaller {
         }
     }
 
+    /// A server that asks another server for its own purposes.
+    pub fn server() -> Self {
+        Self {
+            is_server: true,
+            ..Self::default()
+        }
+    }
+
     /// The same caller, with requests for this datacenter.
     pub fn in_datacenter(self, name: &str) -> Self {
         Self {

@@ -88,13 +88,6 @@ impl Server for Local {
     }
 }
 
-fn as_server() -> ApiCaller {
-    ApiCaller {
-        is_server: true,
-        ..ApiCaller::default()
-    }
-}
-
 impl Enrolments for Local {
     fn serve(&self, channel: Channel, from: SocketAddr) -> BoxFuture<'_, ()> {
         self.issuer.serve(self, channel, from).boxed()
@@ -107,7 +100,7 @@ impl Local {
     }
 
     async fn ask_server(&self, to: SocketAddr, operation: Operation) -> Option<Secret> {
-        let caller = as_server();
+        let caller = ApiCaller::server();
         let asked = call::enrolment(operation).send_for(&caller, &self.pool, to, VERIFY_TIMEOUT);
         asked.await.ok()
     }
@@ -131,7 +124,7 @@ impl Local {
         let result = match self.issuer.operate(self, operation).await {
             Ok(status) if *operation == Operation::Status => self.add_stages(caller, status).await,
             Ok(status) if *operation == Operation::Stages => {
-                self.add_stages(&as_server(), status).await
+                self.add_stages(&ApiCaller::server(), status).await
             }
             result => result,
         };

@@ -51,9 +51,6 @@ pub(super) async fn setting<T: PartialEq, F: Future<Output = Option<T>>>(
 
 /// Asks one voter; `None` without an answer.
 pub(super) async fn ask<T>(call: Call<T>, pool: &Pool, to: SocketAddr) -> Option<T> {
-    let caller = ApiCaller {
-        is_server: true,
-        ..ApiCaller::default()
-    };
+    let caller = ApiCaller::server();
     call.send_for(&caller, pool, to, TIMEOUT).await.ok()
 }

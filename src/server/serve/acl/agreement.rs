@@ -170,10 +170,7 @@ impl Agreement {
 
 /// Asks a server for its policy, which is part of the anonymous token's rights.
 async fn ask(server: &Announcement, pool: &Pool) -> Option<Policy> {
-    let caller = ApiCaller {
-        is_server: true,
-        ..ApiCaller::default()
-    };
+    let caller = ApiCaller::server();
     let to = server.server()?.rpc_addr;
     let grant = call::resolve(None).send_for(&caller, pool, to, TIMEOUT);
     Some(grant.await.ok()?.default)
