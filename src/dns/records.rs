@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use hickory_proto::rr::rdata::{A, AAAA, CNAME, NS, SRV, TXT};
+use hickory_proto::rr::rdata::{CNAME, NS, SRV, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use quorate_base::types::{CLOUD_NOTICE, Check, Health, STANDBY};
 use quorate_state::{Instance, NodeInfo};
@@ -365,11 +365,7 @@ fn is_wanted(kind: RecordType, address: IpAddr) -> bool {
 }
 
 fn address_record(name: Name, address: IpAddr, ttl: u32) -> Record {
-    let data = match address {
-        IpAddr::V4(address) => RData::A(A(address)),
-        IpAddr::V6(address) => RData::AAAA(AAAA(address)),
-    };
-    Record::from_rdata(name, ttl, data)
+    Record::from_rdata(name, ttl, RData::from(address))
 }
 
 #[cfg(test)]

@@ -14,7 +14,6 @@ use quorate_config::{Config, Mode, Unchecked};
 use quorate_directory::Directory;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
-use tokio::task::JoinError;
 
 use super::Agent;
 use super::systemd::Manager;
@@ -413,12 +412,8 @@ async fn reload_in_background(
     reload: &Arc<Reloader>,
 ) -> Result<(), String> {
     let (settings, reload) = (Arc::clone(settings), Arc::clone(reload));
-    let reading = tokio::task::spawn_blocking(move || settings.reload(&reload));
-    match reading.await.map_err(JoinError::try_into_panic) {
-        Ok(done) => done,
-        Err(Ok(panic)) => std::panic::resume_unwind(panic),
-        Err(Err(_cancelled)) => Err("the agent is shutting down".to_owned()),
-    }
+    let done = run_blocking(move || settings.reload(&reload)).await;
+    done.unwrap_or_else(|| Err("the agent is shutting down".to_owned()))
 }
 
 /// The signals that an agent handles.
