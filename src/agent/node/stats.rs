@@ -1,6 +1,7 @@
 //! Collects the statistics that `quorate info` prints, under Consul's section and key names.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use quorate_api::AccessControl as _;
 use quorate_api::fleet::Fleet;
@@ -33,8 +34,7 @@ pub(crate) fn collect(components: &Components) -> Stats {
     ];
     if let Some(first) = expiries.into_iter().flatten().min() {
         let left = first.left(components.host.now_ms()).as_secs();
-        let rows = [("certificate_expires_in", left.to_string())];
-        stats.insert("tls".to_owned(), group(rows));
+        stats.insert("tls".to_owned(), group([("certificate_expires_in", &left)]));
     }
     stats.insert("quorate".to_owned(), quorate(components));
     match components.raft() {
@@ -59,41 +59,38 @@ pub(crate) fn collect(components: &Components) -> Stats {
     stats
 }
 
-fn group<const N: usize>(rows: [(&str, String); N]) -> Group {
+fn group<const N: usize>(rows: [(&str, &dyn Display); N]) -> Group {
     rows.into_iter()
-        .map(|(key, value)| (key.to_owned(), value))
+        .map(|(key, value)| (key.to_owned(), value.to_string()))
         .collect()
 }
 
 fn agent(counts: Counts) -> Group {
     group([
-        ("check_monitors", counts.scripts.to_string()),
-        ("check_ttls", counts.ttls.to_string()),
-        ("checks", counts.checks.to_string()),
-        ("services", counts.services.to_string()),
+        ("check_monitors", &counts.scripts),
+        ("check_ttls", &counts.ttls),
+        ("checks", &counts.checks),
+        ("services", &counts.services),
     ])
 }
 
 fn build() -> Group {
     group([
-        ("prerelease", String::new()),
-        ("revision", String::new()),
-        ("version", env!("CARGO_PKG_VERSION").to_owned()),
-        ("version_metadata", String::new()),
+        ("prerelease", &""),
+        ("revision", &""),
+        ("version", &env!("CARGO_PKG_VERSION")),
+        ("version_metadata", &""),
     ])
 }
 
 fn runtime(cores: usize) -> Group {
     group([
-        ("arch", architecture().to_owned()),
-        ("cpu_count", cores.to_string()),
-        ("goroutines", tasks().to_string()),
-        ("max_procs", cores.to_string()),
-        ("os", std::env::consts::OS.to_owned()),
-        (
-            "version",
-            concat!("rust", env!("CARGO_PKG_RUST_VERSION")).to_owned(),
-        ),
+        ("arch", &architecture()),
+        ("cpu_count", &cores),
+        ("goroutines", &tasks()),
+        ("max_procs", &cores),
+        ("os", &std::env::consts::OS),
+        ("version", &concat!("rust", env!("CARGO_PKG_RUST_VERSION"))),
     ])
 }
 
@@ -119,8 +116,8 @@ fn quorate(components: &Components) -> Group {
         .cluster()
         .map_or_default(|id| id.to_string());
     let mut own = group([
-        ("cluster_id", cluster),
-        ("founding", components.bootstrap_state()),
+        ("cluster_id", &cluster),
+        ("founding", &components.bootstrap_state()),
     ]);
     let replaces = components.membership.predecessors().to_string();
     if !replaces.is_empty() {
@@ -147,28 +144,25 @@ fn quorate(components: &Components) -> Group {
 
 fn gossip(counters: &Counters) -> Group {
     group([
-        ("encrypted", counters.encrypted.to_string()),
-        ("event_queue", counters.queued.to_string()),
-        ("failed", counters.failed.to_string()),
-        ("health_score", counters.health_score.to_string()),
-        ("left", counters.left.to_string()),
-        ("members", counters.members.to_string()),
-        (
-            "opened_by_accepted_key",
-            counters.opened_by_accepted_key.to_string(),
-        ),
-        ("refused_cluster", counters.turned_cluster.to_string()),
-        ("refused_duplicate", counters.turned_duplicate.to_string()),
-        ("refused_key", counters.turned_key.to_string()),
-        ("refused_malformed", counters.turned_malformed.to_string()),
+        ("encrypted", &counters.encrypted),
+        ("event_queue", &counters.queued),
+        ("failed", &counters.failed),
+        ("health_score", &counters.health_score),
+        ("left", &counters.left),
+        ("members", &counters.members),
+        ("opened_by_accepted_key", &counters.opened_by_accepted_key),
+        ("refused_cluster", &counters.turned_cluster),
+        ("refused_duplicate", &counters.turned_duplicate),
+        ("refused_key", &counters.turned_key),
+        ("refused_malformed", &counters.turned_malformed),
         // In Consul, these keys describe internals of its gossip library, Serf. Quorate has no
         // equivalents, but reports constants so that existing scripts still find the keys.
-        ("coordinate_resets", "0".to_owned()),
-        ("event_time", "1".to_owned()),
-        ("intent_queue", "0".to_owned()),
-        ("member_time", "1".to_owned()),
-        ("query_queue", "0".to_owned()),
-        ("query_time", "1".to_owned()),
+        ("coordinate_resets", &"0"),
+        ("event_time", &"1"),
+        ("intent_queue", &"0"),
+        ("member_time", &"1"),
+        ("query_queue", &"0"),
+        ("query_time", &"1"),
     ])
 }
 
@@ -194,19 +188,16 @@ fn keys(shown: &ShownKeys) -> Group {
     group
 }
 
-fn acl(components: &Components) -> String {
+fn acl(components: &Components) -> &'static str {
     let policy = components.access.default_policy();
-    policy.map_or("disabled", |_| "enabled").to_owned()
+    policy.map_or("disabled", |_| "enabled")
 }
 
 fn client(components: &Components) -> Group {
     group([
-        ("acl", acl(components)),
-        (
-            "known_servers",
-            components.router.servers().len().to_string(),
-        ),
-        ("server", "false".to_owned()),
+        ("acl", &acl(components)),
+        ("known_servers", &components.router.servers().len()),
+        ("server", &"false"),
     ])
 }
 
@@ -227,19 +218,16 @@ fn server(components: &Components, status: &Status) -> Group {
         .local()
         .map_or_default(Local::size_and_quota);
     group([
-        ("state_bytes", bytes.to_string()),
-        ("state_quota", quota.to_string()),
-        ("acl", acl(components)),
-        ("bootstrap", components.config.bootstrap.to_string()),
-        ("known_datacenters", known.len().to_string()),
-        ("unreachable_datacenters", silent.to_string()),
+        ("state_bytes", &bytes),
+        ("state_quota", &quota),
+        ("acl", &acl(components)),
+        ("bootstrap", &components.config.bootstrap),
+        ("known_datacenters", &known.len()),
+        ("unreachable_datacenters", &silent),
         // Raft keeps the role without a quorum, but alerts count the servers that really lead.
-        (
-            "leader",
-            (status.is_leader() && leader.is_some()).to_string(),
-        ),
-        ("leader_addr", leader.unwrap_or_default()),
-        ("server", "true".to_owned()),
+        ("leader", &(status.is_leader() && leader.is_some())),
+        ("leader_addr", &leader.unwrap_or_default()),
+        ("server", &"true"),
     ])
 }
 
@@ -248,24 +236,18 @@ fn server(components: &Components, status: &Status) -> Group {
 fn autopilot(report: &AutopilotReport) -> Group {
     let voters = || report.servers.iter().filter(|server| server.is_voter);
     let healthy = voters().filter(|server| server.is_healthy).count();
+    let is_healthy = report.servers.iter().all(|server| server.is_healthy);
     group([
-        ("failure_tolerance", report.failure_tolerance.to_string()),
-        (
-            "healthy",
-            report
-                .servers
-                .iter()
-                .all(|server| server.is_healthy)
-                .to_string(),
-        ),
-        ("healthy_voters", healthy.to_string()),
-        ("voters", voters().count().to_string()),
+        ("failure_tolerance", &report.failure_tolerance),
+        ("healthy", &is_healthy),
+        ("healthy_voters", &healthy),
+        ("voters", &voters().count()),
     ])
 }
 
 /// The number of agents for each reported code, and under `unknown` of those without a report.
 fn fleet(summary: &Fleet) -> Group {
-    let mut counts = group([("unknown", summary.unknown.count.to_string())]);
+    let mut counts = group([("unknown", &summary.unknown.count)]);
     for warning in &summary.warnings {
         counts.insert(warning.code.clone(), warning.count.to_string());
     }
@@ -280,9 +262,9 @@ fn backup(report: &quorate_api::backups::Report) -> Option<Group> {
         .flat_map(|destination| &destination.verified);
     let oldest = verified.max_by_key(|backup| backup.age_seconds)?;
     Some(group([
-        ("age_seconds", oldest.age_seconds.to_string()),
-        ("bytes", oldest.bytes.to_string()),
-        ("interval_seconds", report.interval_seconds.to_string()),
+        ("age_seconds", &oldest.age_seconds),
+        ("bytes", &oldest.bytes),
+        ("interval_seconds", &report.interval_seconds),
     ]))
 }
 
@@ -300,30 +282,28 @@ fn consensus(status: &Status) -> Group {
         .collect();
     let commit = status.commit.unwrap_or(0);
     let applied = status.applied.unwrap_or(0);
+    let membership_index = status.membership_index.unwrap_or(0);
     let (last_index, last_term) = status.last_log.unwrap_or((0, 0));
     let (snapshot_index, snapshot_term) = status.snapshot.unwrap_or((0, 0));
     group([
-        ("applied_index", applied.to_string()),
-        ("commit_index", commit.to_string()),
-        ("fsm_pending", commit.saturating_sub(applied).to_string()),
-        ("last_contact", last_contact(status)),
-        ("last_log_index", last_index.to_string()),
-        ("last_log_term", last_term.to_string()),
-        ("last_snapshot_index", snapshot_index.to_string()),
-        ("last_snapshot_term", snapshot_term.to_string()),
-        ("latest_configuration", format!("[{}]", servers.join(" "))),
-        (
-            "latest_configuration_index",
-            status.membership_index.unwrap_or(0).to_string(),
-        ),
-        ("num_peers", other_voters(status).to_string()),
-        ("protocol_version", "3".to_owned()),
-        ("protocol_version_max", "3".to_owned()),
-        ("protocol_version_min", "0".to_owned()),
-        ("snapshot_version_max", "1".to_owned()),
-        ("snapshot_version_min", "0".to_owned()),
-        ("state", status.state.as_str().to_owned()),
-        ("term", status.term.to_string()),
+        ("applied_index", &applied),
+        ("commit_index", &commit),
+        ("fsm_pending", &commit.saturating_sub(applied)),
+        ("last_contact", &last_contact(status)),
+        ("last_log_index", &last_index),
+        ("last_log_term", &last_term),
+        ("last_snapshot_index", &snapshot_index),
+        ("last_snapshot_term", &snapshot_term),
+        ("latest_configuration", &format!("[{}]", servers.join(" "))),
+        ("latest_configuration_index", &membership_index),
+        ("num_peers", &other_voters(status)),
+        ("protocol_version", &"3"),
+        ("protocol_version_max", &"3"),
+        ("protocol_version_min", &"0"),
+        ("snapshot_version_max", &"1"),
+        ("snapshot_version_min", &"0"),
+        ("state", &status.state.as_str()),
+        ("term", &status.term),
     ])
 }
 
