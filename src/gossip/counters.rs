@@ -40,8 +40,6 @@ pub struct Counters {
     pub turned_cluster: u64,
     /// Number of member list exchanges that were refused because of a duplicate node id or name.
     pub turned_duplicate: u64,
-    /// Number of datagrams received from senders that are not in the member list.
-    pub turned_stranger: u64,
     /// Successful push/pulls, incoming and outgoing.
     pub exchanges: u64,
     /// Push/pulls that failed.

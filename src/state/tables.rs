@@ -20,10 +20,3 @@ pub struct Tables {
     pub(super) events: Events,
     pub(super) restores: Restores,
 }
-
-impl Tables {
-    /// Whether all tables are still in their initial state.
-    pub fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-}

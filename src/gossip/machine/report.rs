@@ -133,9 +133,8 @@ impl Report {
 
     /// Counts a datagram that the failure detector did not accept.
     pub(super) fn datagram_rejected(&mut self, addr: SocketAddr, error: Rejected) {
-        match error {
-            Rejected::UnknownSender => self.counters.turned_stranger += 1,
-            Rejected::Malformed => self.counters.turned_malformed += 1,
+        if matches!(error, Rejected::Malformed) {
+            self.counters.turned_malformed += 1;
         }
         debug!(%addr, %error, "gossip datagram ignored");
     }
