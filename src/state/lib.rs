@@ -81,10 +81,8 @@ pub struct State {
     /// Serialized separately, see [`State::with_removals`].
     #[serde(skip)]
     removals: Removals,
-    /// Serialized separately, see [`State::with_autopilot`].
     #[serde(skip)]
     autopilot: Autopilot,
-    /// Serialized separately, see [`State::with_tables`].
     #[serde(skip)]
     tables: Tables,
     #[serde(skip)]
@@ -259,22 +257,6 @@ impl State {
         Applied::Done
     }
 
-    /// The services, checks, sessions, locks, coordinates and events. These tables were added after
-    /// the first release, so they are serialized separately from the rest of the state.
-    pub const fn tables(&self) -> &Tables {
-        &self.tables
-    }
-
-    /// Attaches the services, sessions and other tables to a deserialized `State`.
-    ///
-    /// Snapshots store these tables in a separate section, because they were added after Quorate's
-    /// first release. As long as the tables are unused, the first release can still read the
-    /// snapshot.
-    #[must_use]
-    pub fn with_tables(self, tables: Tables) -> Self {
-        Self { tables, ..self }
-    }
-
     pub const fn acls(&self) -> &Acls {
         &self.acls
     }
@@ -312,15 +294,6 @@ impl State {
     /// The settings of autopilot.
     pub const fn autopilot(&self) -> &Autopilot {
         &self.autopilot
-    }
-
-    /// Attaches the autopilot settings to a deserialized `State`.
-    ///
-    /// Snapshots store the settings in a separate section. This lets snapshots keep an older format
-    /// until the settings, or other newer data, are first written.
-    #[must_use]
-    pub fn with_autopilot(self, autopilot: Autopilot) -> Self {
-        Self { autopilot, ..self }
     }
 
     /// Runs a query and returns `(index, answer)`. The raft index acts as the answer's version, so

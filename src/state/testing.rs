@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_base::types::{Check, Health, NodeId, Service, Session, SessionBehavior, SessionId};
 
-use crate::{Command, KvVerb, NodeInfo, NodeRecord, Registration, State, TxnOp};
+use crate::{Autopilot, Command, KvVerb, NodeInfo, NodeRecord, Registration, State, Tables, TxnOp};
 
 pub fn set(key: &str, value: &str, cas: Option<u64>) -> Command {
     Command::KvSet {
@@ -126,5 +126,20 @@ pub fn key_op(verb: KvVerb, key: &str) -> TxnOp {
         flags: 0,
         index: 0,
         session: None,
+    }
+}
+
+/// The parts that serde skips in a `State`, for tests that serialize it as early releases did.
+impl State {
+    pub const fn tables(&self) -> &Tables {
+        &self.tables
+    }
+
+    pub fn with_tables(self, tables: Tables) -> Self {
+        Self { tables, ..self }
+    }
+
+    pub fn with_autopilot(self, autopilot: Autopilot) -> Self {
+        Self { autopilot, ..self }
     }
 }
