@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use quorate_autojoin::join::{Call, Pace};
 use quorate_base::host::lock;
+use quorate_base::types::Reason;
 use quorate_providers::{Io, Kind, MachineAnswer, MachineId, OwnCloud, Query, ResolveError, Retry};
 use tokio::time::Instant;
 
@@ -247,5 +248,13 @@ pub const fn retry_after(error: &ResolveError) -> Duration {
     match error.retry() {
         Retry::After(pause) => pause,
         Retry::Backoff | Retry::Never => Duration::ZERO,
+    }
+}
+
+/// What heals a provider's error, if that is known.
+pub fn remedy(error: &ResolveError) -> Option<&str> {
+    match error.kind() {
+        Kind::Throttled => Some(Reason::Throttled.advice()),
+        _ => error.remedy(),
     }
 }

@@ -120,20 +120,14 @@ impl Issuer {
                     ..refuse(&refusal)
                 });
             };
+            let inventory = policy.rules.token_group(group);
+            let inventory = inventory.ok_or_else(|| refuse(&refusal))?;
             if let Some(turn) = turns.get(group) {
-                return Err(remedy::no_list(group, turn));
+                return Err(remedy::no_list(inventory, turn));
             }
-            let inventory = policy
-                .rules
-                .token_group(group)
-                .ok_or_else(|| refuse(&refusal))?;
-            let turn = inventory
-                .ask(
-                    Reader::Joiner(candidate.address, request.node_id),
-                    &self.directory,
-                )
-                .await;
-            lists.insert(group.clone(), turn.listing.clone().unwrap_or_default().list);
+            let reader = Reader::Joiner(candidate.address, request.node_id);
+            let turn = inventory.ask(reader, &self.directory).await;
+            lists.insert(group.clone(), turn.list.clone().unwrap_or_default());
             turns.insert(group.clone(), turn);
         }
     }

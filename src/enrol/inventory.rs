@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use quorate_base::acl::Secret;
 use quorate_base::host::{lock, run_blocking};
-use quorate_base::types::{NodeId, Reason, Warning, chain};
+use quorate_base::types::{NodeId, Warning, chain};
 use quorate_config::{JoinSource, TokenRule};
 use quorate_directory::{Directory, MachineList};
 use quorate_providers::internal::plugins;
 use quorate_providers::{Kind, Query, ResolveError};
 use tokio::time::Instant;
+
+use super::remedy::THROTTLED;
 
 /// When a reader should come back if its rule has no valid query.
 const INVALID_PAUSE: Duration = Duration::from_secs(4);
@@ -35,18 +37,17 @@ pub(super) enum Reader {
     Review,
 }
 
-/// What a lookup has found.
-#[derive(Debug, Clone, Default)]
-pub struct Listing {
-    pub list: Arc<MachineList>,
-    /// Why the list is incomplete.
-    pub trouble: Option<Warning>,
+/// Why the last list was incomplete.
+#[derive(Debug, Clone)]
+pub(super) struct Trouble {
+    pub(super) warning: Warning,
+    pub(super) is_throttled: bool,
 }
 
 /// What a reader gets.
 pub(super) struct Turn {
     /// `None` if no lookup has begun since the reader first asked.
-    pub(super) listing: Option<Listing>,
+    pub(super) list: Option<Arc<MachineList>>,
     /// The time until the next lookup may begin.
     pub(super) next_in: Duration,
 }
@@ -58,6 +59,8 @@ pub(super) struct Inventory {
     provider_dir: Option<PathBuf>,
     /// Why the plug-in that the rule names could not be loaded.
     pub(super) plugin_fault: Mutex<Option<Warning>>,
+    /// Counts until that time, after which no reader needs the list any more.
+    trouble: Mutex<Option<(Trouble, Instant)>>,
     waiting: Mutex<BTreeMap<Reader, Waiting>>,
 }
 
@@ -73,6 +76,7 @@ impl Inventory {
             rule,
             provider_dir,
             plugin_fault: Mutex::default(),
+            trouble: Mutex::default(),
             waiting: Mutex::default(),
         }
     }
@@ -81,12 +85,12 @@ impl Inventory {
     pub(super) async fn ask(&self, reader: Reader, directory: &Directory) -> Turn {
         let query = match self.query() {
             Ok(query) => query,
-            Err(trouble) => {
-                let (list, trouble) = (Arc::default(), Some(trouble));
-                return Turn {
-                    listing: Some(Listing { list, trouble }),
-                    next_in: INVALID_PAUSE,
+            Err(warning) => {
+                let trouble = Trouble {
+                    warning,
+                    is_throttled: false,
                 };
+                return self.answer(Arc::default(), Some(trouble), INVALID_PAUSE);
             }
         };
         let waiting = lock(&self.waiting).remove(&reader);
@@ -101,26 +105,45 @@ impl Inventory {
             let until = Instant::now() + turn.next_in + KEPT;
             waiting.insert(reader, Waiting { since, until });
         }
-        let mut listing = None;
         if let Some(last) = turn.last {
-            let (list, trouble) = (last.machines().await, last.error().map(trouble));
+            let (list, trouble) = (last.machines().await, last.error().map(Trouble::of));
             // A failure is worth reporting even if it is older.
-            let has_failed = trouble.is_some() && list.machines.is_empty();
-            listing = (turn.is_fresh || has_failed).then_some(Listing { list, trouble });
+            if turn.is_fresh || trouble.is_some() && list.machines.is_empty() {
+                return self.answer(list, trouble, turn.next_in);
+            }
         }
         Turn {
-            listing,
+            list: None,
             next_in: turn.next_in,
         }
     }
 
-    /// How many machines the provider lists now.
-    pub(super) async fn count(&self, directory: &Directory) -> Result<usize, Warning> {
-        let list = Box::pin(directory.new_list(&self.query()?)).await;
-        match list.error() {
-            Some(error) => Err(trouble(error)),
-            None => Ok(list.machines().await.machines.len()),
+    fn answer(&self, list: Arc<MachineList>, trouble: Option<Trouble>, next_in: Duration) -> Turn {
+        let until = Instant::now() + next_in + KEPT;
+        *lock(&self.trouble) = trouble.map(|trouble| (trouble, until));
+        let list = Some(list);
+        Turn { list, next_in }
+    }
+
+    /// What was wrong with the list that the last reader got.
+    pub(super) fn trouble(&self) -> Option<Trouble> {
+        let (trouble, until) = lock(&self.trouble).clone()?;
+        (Instant::now() < until).then_some(trouble)
+    }
+
+    /// Reads the list once, and describes what it admits.
+    pub(super) async fn rehearse(&self, directory: &Directory) -> Result<String, Warning> {
+        let group = &self.rule.group;
+        if self.rule.machines.is_none() {
+            return Ok(format!("the group {group} needs no lookup"));
         }
+        let list = Box::pin(directory.new_list(&self.query()?)).await;
+        let count = match list.error().map(Trouble::of) {
+            Some(trouble) if trouble.is_throttled => "unknown, because the cloud throttles".into(),
+            Some(trouble) => return Err(trouble.warning),
+            None => list.machines().await.machines.len().to_string(),
+        };
+        Ok(format!("machines listed for the group {group}: {count}"))
     }
 
     fn query(&self) -> Result<Query, Warning> {
@@ -158,25 +181,18 @@ impl Inventory {
     }
 }
 
-/// The provider's error, with its own remedy if it has one.
-fn trouble(error: &ResolveError) -> Warning {
-    if error.kind() == Kind::Throttled {
-        return Warning::new(chain(error), Reason::Throttled.advice());
-    }
-    let own = error.remedy().map(|own| format!("On the servers: {own} "));
-    Warning::new(chain(error), own.unwrap_or_default() + REMEDY)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn group_needs_a_repair_unless_its_provider_only_throttles() {
-        for (kind, needs_repair) in [(Kind::Throttled, false), (Kind::Denied, true)] {
-            let advice = trouble(&ResolveError::new(kind, "aws", "list")).advice;
-            assert_ne!(advice, "");
-            assert_eq!(advice.contains(REMEDY), needs_repair, "{advice}");
+impl Trouble {
+    /// The provider's error, with its own remedy if it has one.
+    fn of(error: &ResolveError) -> Self {
+        let is_throttled = error.kind() == Kind::Throttled;
+        let advice = match error.remedy() {
+            _ if is_throttled => THROTTLED.to_owned(),
+            Some(own) => format!("On the servers: {own} {REMEDY}"),
+            None => REMEDY.to_owned(),
+        };
+        Self {
+            warning: Warning::new(chain(error), advice),
+            is_throttled,
         }
     }
 }

@@ -66,13 +66,7 @@ impl Rules {
     pub async fn read_lists(&self, directory: &Directory) -> Result<Vec<String>, Warning> {
         let mut lines = Vec::new();
         for group in &self.token_groups {
-            let name = &group.rule.group;
-            if group.rule.machines.is_none() {
-                lines.push(format!("the group {name} needs no lookup"));
-                continue;
-            }
-            let count = group.count(directory).await?;
-            lines.push(format!("machines listed for the group {name}: {count}"));
+            lines.push(group.rehearse(directory).await?);
         }
         Ok(lines)
     }

@@ -11,13 +11,15 @@ use quorate_state::enrolment::{Method, NO_RECORD, refusal};
 
 use super::Policy;
 use super::decide::{Condition, Refusal};
-use super::inventory::Turn;
+use super::inventory::{Inventory, Turn};
 use super::message::{Caller, Proof, Request, TokenFault};
 use super::rules::{Denial, refused};
 
 const RELOAD: &str = "and run `quorate reload` on each. The client keeps trying.";
 pub(super) const THROTTLED: &str = "Nothing has to be repaired. The cloud limits the calls of the servers, \
     which slow down, and the client asks again. If it lasts, look for other programs that use up that quota.";
+const NEXT_LIST: &str = "Nothing is needed. The leader pauses between two lookups to spare the provider's \
+    quota, and this agent asks again.";
 const NEW_JOIN_TOKEN: &str = "a new join token from `quorate secure-join token create`";
 
 /// Refuses a request, with the remedy for the way in which that client enrols.
@@ -250,23 +252,26 @@ pub(super) fn keep_name(name: &NodeName, former: &NodeName) -> String {
 }
 
 /// Tells a joiner why the list that decides about it is missing.
-pub(super) fn no_list(group: &str, turn: &Turn) -> Denial {
-    let trouble = turn
-        .listing
-        .as_ref()
-        .and_then(|listing| listing.trouble.as_ref());
-    let Warning { line, advice } = trouble.map_or_else(
-        || Warning::new(
-            format!("the leader waits for its next list of the group {group}"),
-            "Nothing is needed. The leader pauses between two lookups to spare the provider's quota, and \
-             this agent asks again.",
-        ),
-        |trouble| unlisted(group, trouble),
-    );
+pub(super) fn no_list(inventory: &Inventory, turn: &Turn) -> Denial {
+    let group = &inventory.rule.group;
+    let denial = if let Some(trouble) = inventory.trouble().filter(|_| turn.list.is_some()) {
+        let Warning { line, advice } = unlisted(group, &trouble.warning);
+        let failure = if trouble.is_throttled {
+            Failure::Throttled(line)
+        } else {
+            Failure::Unavailable(line)
+        };
+        Denial::from(failure).with_remedy(advice)
+    } else {
+        let line = format!("the leader waits for its next list of the group {group}");
+        Denial {
+            is_waiting: true,
+            ..Denial::from(Failure::Unavailable(line)).with_remedy(NEXT_LIST)
+        }
+    };
     Denial {
-        is_waiting: trouble.is_none(),
         retry_after: Some(turn.next_in),
-        ..Denial::from(Failure::Unavailable(line)).with_remedy(advice)
+        ..denial
     }
 }
 

@@ -12,6 +12,7 @@ use quorate_base::acl::NodeRights;
 use quorate_base::host::{lock, sleep_to_tick};
 use quorate_base::log::{debug, info};
 use quorate_base::types::{FleetInterval, MemberStatus, NodeId, NodeName, Warning, short_list};
+use quorate_directory::MachineList;
 use quorate_state::State;
 use quorate_state::enrolment::{
     Change, Class, Contact, ContactStatus, Digest, Record, Replacement,
@@ -19,7 +20,7 @@ use quorate_state::enrolment::{
 use tokio::time::{Instant, sleep};
 
 use super::decide::{Candidate, Holder, Lists, Origin, Refusal};
-use super::inventory::{Inventory, Listing, Reader};
+use super::inventory::{Inventory, Reader};
 use super::{Issuer, Policy, Server, remedy};
 
 const TICK: Duration = Duration::from_secs(1);
@@ -53,8 +54,6 @@ pub(super) struct Findings {
     at_ms: u64,
     /// Each node as it was then, and why it did not meet the rule.
     nodes: BTreeMap<NodeName, (Node, Option<Refusal>)>,
-    /// Why the list was incomplete.
-    trouble: Option<Warning>,
 }
 
 impl Findings {
@@ -64,7 +63,7 @@ impl Findings {
             .nodes
             .values()
             .filter_map(|(_, refusal)| refusal.as_ref());
-        self.trouble.is_some() || refusals.any(|it| !matches!(it, Refusal::UnknownToken(_)))
+        refusals.any(|refusal| !matches!(refusal, Refusal::UnknownToken(_)))
     }
 }
 
@@ -144,9 +143,11 @@ impl Issuer {
             if has_news || latest > last_absent || Instant::now() >= due {
                 // The list is begun after the nodes were seen, because addresses are reused.
                 let has_work = !nodes.is_empty() || !absent.is_empty();
-                let Listing { list, trouble } = match inventory.rule.machines {
-                    Some(_) if has_work => self.next_list(inventory).await,
-                    _ => Listing::default(),
+                let (list, is_whole) = if has_work && inventory.rule.machines.is_some() {
+                    let list = self.next_list(inventory).await;
+                    (Arc::clone(&list), list.is_complete)
+                } else {
+                    (Arc::default(), true)
                 };
                 let (lists, count) = (Lists::from([(group.to_owned(), list)]), nodes.len());
                 let nodes = self.review(server, policy, (group, &lists), nodes).await;
@@ -157,12 +158,8 @@ impl Issuer {
                 self.expire(server, &expired).await;
 
                 let at_ms = self.clock.now_ms();
-                let findings = Findings {
-                    at_ms,
-                    nodes,
-                    trouble,
-                };
-                let is_settled = findings.nodes.len() == count && !findings.may_heal();
+                let findings = Findings { at_ms, nodes };
+                let is_settled = is_whole && findings.nodes.len() == count && !findings.may_heal();
                 pause = if has_news { FIRST_PAUSE } else { pause * 2 };
                 pause = pause.min(if is_settled { INTERVAL } else { RETRY });
                 due = Instant::now() + pause;
@@ -215,11 +212,11 @@ impl Issuer {
             .any(|(name, node)| node.is_unchecked(group) && !is_reviewed(name, node))
     }
 
-    async fn next_list(&self, inventory: &Inventory) -> Listing {
+    async fn next_list(&self, inventory: &Inventory) -> Arc<MachineList> {
         loop {
             let turn = inventory.ask(Reader::Review, &self.directory).await;
-            match turn.listing {
-                Some(listing) => return listing,
+            match turn.list {
+                Some(list) => return list,
                 None => sleep(turn.next_in.max(TICK)).await,
             }
         }
@@ -336,16 +333,13 @@ impl Issuer {
     }
 
     /// A list for the removal of terminated clients; `None` without `machines`, or if no lookup is due yet.
-    pub async fn list_group(&self, group: &str) -> Option<Listing> {
+    pub async fn list_group(&self, group: &str) -> Option<Arc<MachineList>> {
         let policy = self.policy.current();
         let inventory = policy
             .rules
             .token_group(group)
             .filter(|it| it.rule.machines.is_some())?;
-        inventory
-            .ask(Reader::Removal, &self.directory)
-            .await
-            .listing
+        inventory.ask(Reader::Removal, &self.directory).await.list
     }
 
     /// When a node last met the rule of its group in a review, and what any review has found against it.
@@ -398,17 +392,17 @@ impl Issuer {
         if let Some(warning) = self.plugin_warning() {
             return Some(warning);
         }
-        let reviews = lock(&self.reviews);
-        let mut troubles = reviews
-            .iter()
-            .filter_map(|(group, findings)| Some((group, findings.trouble.as_ref()?)));
-        let Warning { line, advice } = troubles
-            .next()
-            .map(|(group, trouble)| remedy::unlisted(group, trouble))?;
-        Some(Warning::new(
-            line,
-            format!("{advice} Enrolled nodes keep serving, but new machines may have to wait."),
-        ))
+        let policy = self.policy.current();
+        let mut groups = policy.rules.token_groups.iter();
+        let Warning { line, advice } = groups.find_map(|inventory| {
+            let trouble = inventory.trouble()?;
+            Some(remedy::unlisted(&inventory.rule.group, &trouble.warning))
+        })?;
+        let advice = format!(
+            "{advice} Enrolled nodes keep serving, but new machines may have to wait, and terminated ones stay listed."
+        );
+        let is_leader = self.raft.view().borrow().is_leader;
+        is_leader.then(|| Warning::new(line, advice))
     }
 }
 

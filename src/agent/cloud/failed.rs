@@ -52,8 +52,6 @@ struct Sweeper<'a> {
     seen: Arc<State>,
     /// The failed members that the cloud cannot tell about, such as those in another account.
     beyond_cloud: BTreeSet<NodeId>,
-    /// The groups with failed members whose last list was not complete.
-    unread: BTreeMap<String, Warning>,
 }
 
 /// Runs on every server, so that a new leader knows since when a member is failed.
@@ -70,7 +68,6 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
         doubted: None,
         seen: Arc::default(),
         beyond_cloud: BTreeSet::new(),
-        unread: BTreeMap::new(),
     };
     let (mut tick, mut seen) = (every(TICK), Roster::default());
     loop {
@@ -96,7 +93,6 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
         if leads && sweeper.inquiry.failed(now).next().is_some() {
             Box::pin(sweeper.sweep(cloud)).await;
         } else {
-            sweeper.unread.clear();
             components.warn(WarningCode::CloudLookupFailed, None);
         }
     }
@@ -182,35 +178,20 @@ impl Sweeper<'_> {
         };
         let groups = self.listed_members(cloud);
         let due = self.inquiry.due(self.began.elapsed());
-        let was_warning = !self.unread.is_empty();
-        self.unread.retain(|group, _| groups.contains_key(group));
         let mut gone = Vec::new();
         for (group, members) in groups {
             if due.iter().any(|node| members.contains_key(node))
-                && let Some(listing) = local.issuer().list_group(&group).await
+                && let Some(list) = local.issuer().list_group(&group).await
             {
                 for (node, member) in members {
-                    let (now, verdict) = (self.began.elapsed(), listing.list.verdict(&member));
+                    let (now, verdict) = (self.began.elapsed(), list.verdict(&member));
                     gone.extend(
                         self.inquiry
                             .is_gone_after(now, node, verdict)
                             .then_some(node),
                     );
                 }
-                self.unread.remove(&group);
-                self.unread.extend(listing.trouble.map(|why| (group, why)));
             }
-        }
-        let warning = self.unread.first_key_value().map(|(group, why)| {
-            let line = format!(
-                "the machines of the group {group} cannot be listed: {}",
-                why.line
-            );
-            Warning::new(line, format!("{} {EFFECT}", why.advice))
-        });
-        // The warning may also be that of the server's own cloud.
-        if was_warning || warning.is_some() {
-            components.warn(WarningCode::CloudLookupFailed, warning);
         }
         gone
     }

@@ -1,7 +1,8 @@
 //! The result of one check.
 
 use quorate_base::types::chain;
-use quorate_providers::ResolveError;
+use quorate_directory::remedy;
+use quorate_providers::{Kind, ResolveError};
 
 /// What was tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,11 +96,20 @@ impl Check {
     }
 
     pub(super) fn failed_with(self, error: &ResolveError) -> CheckResult {
-        self.failed(chain(error)).advising(error.remedy())
+        self.found(Outcome::of(error.kind()), chain(error))
+            .advising(remedy(error))
     }
 }
 
 impl Outcome {
+    /// A cloud that throttles shows nothing about this machine's settings.
+    pub(super) const fn of(error: Kind) -> Self {
+        match error {
+            Kind::Throttled => Self::Unknown,
+            _ => Self::Failed,
+        }
+    }
+
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Passed => "passed",

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use quorate_autojoin::join::Cost;
 use quorate_autojoin::why::unbound_warning;
 use quorate_base::types::short_list;
+use quorate_providers::Kind;
 
 use super::{Check, CheckResult, Outcome, Subject, patiently};
 use crate::join::lookup::{Listed, Lookup, Source};
@@ -84,7 +85,7 @@ async fn look_up(lookup: &Lookup, source: &Source) -> Result<Listed, CheckResult
         let outcome = if error.is_absent {
             Outcome::Unknown
         } else {
-            Outcome::Failed
+            Outcome::of(error.kind)
         };
         Check::Join
             .found(outcome, format!("{name}: {}", error.reason))
@@ -141,7 +142,7 @@ fn blame_bind_addr(subject: &Subject, listed: &Listed, finding: CheckResult) -> 
 fn judge(source: &Source, listed: &Listed, is_missing: bool) -> CheckResult {
     let remedy = listed.remedy.as_deref();
     if let Some(gap) = listed.gaps.first() {
-        let outcome = if listed.is_partial {
+        let outcome = if listed.is_partial && gap.kind != Kind::Throttled.as_str() {
             Outcome::Failed
         } else {
             Outcome::Unknown

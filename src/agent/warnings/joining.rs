@@ -118,6 +118,9 @@ pub(super) fn failed_lookups(components: &Components) -> Option<Warning> {
         .find(|entry| entry.failed_lookup().is_some())?;
     let remedy = first.notes.remedy.as_deref().unwrap_or(UNKNOWN);
     let line = format!("a retry_join entry fails: {failed}");
+    if first.now().failure == Some(Reason::Throttled) {
+        return Some(Warning::new(line, remedy));
+    }
     Some(Warning::new(line, format!("{remedy} {AFTERWARDS}")))
 }
 

@@ -249,3 +249,31 @@ async fn server_names_the_setting_in_which_a_client_differs() {
     site.warning("machines-cannot-join", "differ in `domain`")
         .await;
 }
+
+#[tokio::test]
+async fn first_client_of_a_stored_group_and_the_leader_report_a_throttled_list() {
+    let error = json!({"error": {"code": "rate_limit_exceeded", "message": "limit reached"}});
+    let status = axum::http::StatusCode::TOO_MANY_REQUESTS;
+    let throttle = move || async move { (status, error.to_string()) };
+    let url = serve(axum::Router::new().fallback(throttle)).await;
+    let mut site = Site::new().await;
+    let own = format!("-retry-join=provider=hetzner endpoint={url} api_token=t name=server");
+    // A new server would wait for this source before it forms a cluster.
+    site.start(&[]).await;
+    site.restart_server_with(&[&own]).await;
+    let flags = site
+        .admit(&["-machines=provider=hetzner label_selector=web", "web"])
+        .await;
+    says(
+        &site.invited(2, &flags, &[]),
+        "throttled",
+        "of the group web",
+    )
+    .await;
+    site.warning("machine-list-failed", "Nothing has to be repaired")
+        .await;
+    let lookup = site
+        .warning("join-lookup-failed", "No action is needed")
+        .await;
+    assert!(!lookup.contains("repair"), "{lookup}");
+}

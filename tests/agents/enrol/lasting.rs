@@ -91,8 +91,12 @@ impl Site {
     }
 
     pub(crate) async fn restart_server(&mut self) {
+        self.restart_server_with(&[]).await;
+    }
+
+    pub(crate) async fn restart_server_with(&mut self, more: &[&str]) {
         self.server.take().unwrap().kill().await;
-        self.start(&[]).await;
+        self.start(more).await;
     }
 
     pub(crate) async fn lose_server(&mut self) {

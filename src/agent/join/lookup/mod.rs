@@ -19,7 +19,7 @@ use quorate_autojoin::why::Gap;
 use quorate_base::host::lock;
 use quorate_base::types::{Address, chain};
 use quorate_config::{DnsConfig, Mode};
-use quorate_directory::{Asker, Directory, ips};
+use quorate_directory::{Asker, Directory, ips, remedy};
 use quorate_providers::internal::{DnsError, plugins, redact};
 use quorate_providers::{Answer, Contact, Host, Kind, Notes, Query, ResolveError, Retry, Secret};
 use tokio::time::timeout;
@@ -322,7 +322,7 @@ impl Lookup {
         machines::drop_stopped(&mut answer);
         let hosts = hosts(&answer);
         let why_empty = answer.why_empty(notes);
-        let of_gap = answer.gaps.iter().find_map(|gap| gap.error.remedy());
+        let of_gap = answer.gaps.iter().find_map(|gap| remedy(&gap.error));
         let remedy = of_gap.map(str::to_owned).or_else(|| notes.remedy());
         let mut is_complete = answer.is_complete();
         let mut gaps: Vec<Gap> = answer
@@ -426,7 +426,7 @@ fn explain(error: &ResolveError) -> Unresolved {
         retry: error.retry(),
         kind: error.kind(),
         reason: chain(error),
-        remedy: error.remedy().map(str::to_owned),
+        remedy: remedy(error).map(str::to_owned),
     }
 }
 
