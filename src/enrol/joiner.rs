@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::backoff::Backoff;
 use super::decide::proving::{Credentials, Occasion, proves};
 use super::exchange::{Applicant, Client, Enrolled, JoinFailure};
+use super::proof::pod_uid;
 use super::remedy;
 use super::stored::{Context, StoredCredentials, sources_digest};
 
@@ -106,7 +107,7 @@ impl Joiner {
         )
     }
 
-    /// Whether this client has another token, address, boot or join sources than at its last renewal, or
+    /// Whether this client has another token, address, boot, pod or join sources than at its last renewal, or
     /// has not renewed since its upgrade.
     pub async fn has_new_settings(&self) -> bool {
         // An enrolment that is under way has not stored its context yet.
@@ -119,17 +120,23 @@ impl Joiner {
 
     async fn has_new_claim(&self) -> bool {
         let token = self.client.join_token().await.ok().flatten();
+        let claim = self.claim(token.as_ref()).await;
         // Those two prove a machine, and the record has to name the one that has this disk now.
         matches!(self.client.kind, ProofKind::JoinToken | ProofKind::Platform)
-            && self.stored.context.borrow().claim != Some(self.claim(token.as_ref()))
+            && self.stored.context.borrow().claim != Some(claim)
     }
 
     /// See [`Context::claim`].
-    fn claim(&self, token: Option<&JoinTokenText>) -> [u8; 32] {
+    async fn claim(&self, token: Option<&JoinTokenText>) -> [u8; 32] {
+        let config = &self.client.config;
         let secret = token.map_or_default(|token| token.secret);
-        let address = self.client.config.advertise_addr.to_string();
-        let boot = boot_id(&*self.client.host);
-        sha256(&[&secret, address.as_bytes(), boot.as_bytes()].concat())
+        let pod = match self.client.kind {
+            ProofKind::Platform => pod_uid(&config.enrolment.secure_join).await,
+            _ => None,
+        };
+        let (address, boot) = (config.advertise_addr, boot_id(&*self.client.host));
+        let place = format!("{address}{boot}{}", pod.unwrap_or_default());
+        sha256(&[secret.as_slice(), place.as_bytes()].concat())
     }
 
     /// Enrols, unless that is done, at the hosts of the gossip addresses `targets`.
@@ -347,7 +354,7 @@ impl Joiner {
             gossip.store_keys().await;
         }
         let context = Context {
-            claim: Some(self.claim(token.ok().flatten().as_ref())),
+            claim: Some(self.claim(token.ok().flatten().as_ref()).await),
             sources: sources_digest(&client.config),
             machine,
         };

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use data_encoding::HEXLOWER;
+use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use quorate_api::login::{AzureProof, Credentials, Signer};
 use quorate_base::tls::sha256;
 use quorate_config::{AZURE_AUDIENCE, Platform, SecureJoin, azure_application};
@@ -49,13 +49,26 @@ pub(super) async fn of_platform(
             let path = format!("{path}?format=full&audience={audience}/{challenge}");
             metadata(io, platform, &path).await?
         }
-        Platform::Kubernetes => {
-            let path = settings.kubernetes_token_file.as_deref();
-            read_token(path.unwrap_or_else(|| Path::new(POD_TOKEN))).await?
-        }
+        Platform::Kubernetes => pod_token(settings).await?,
     };
     let name = platform.as_str().to_owned();
     Ok(Proof::Platform { name, bearer })
+}
+
+async fn pod_token(settings: &SecureJoin) -> Result<String, String> {
+    let path = settings.kubernetes_token_file.as_deref();
+    read_token(path.unwrap_or_else(|| Path::new(POD_TOKEN))).await
+}
+
+/// The pod that this client's token was issued to, if it has such a token.
+pub(super) async fn pod_uid(settings: &SecureJoin) -> Option<String> {
+    if !matches!(settings.platform, None | Some(Platform::Kubernetes)) {
+        return None;
+    }
+    let token = pod_token(settings).await.ok()?;
+    let payload = BASE64URL_NOPAD.decode(token.split('.').nth(1)?.as_bytes());
+    let claims: serde_json::Value = serde_json::from_slice(&payload.ok()?).ok()?;
+    Some(claims.pointer("/kubernetes.io/pod/uid")?.as_str()?.into())
 }
 
 /// Reads a file that holds one token.

@@ -29,8 +29,8 @@ const DETAILS_RECORD: &str = "enrolment-details";
 /// The circumstances of the last enrolment or renewal. Losing them costs only another renewal.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Context {
-    /// The digest of the token, the address and the boot id with which the servers last judged this client.
-    /// After a boot, the disk may be in another machine that has the same address.
+    /// The digest of the token, the address, the boot id and the pod with which the servers last judged this
+    /// client. The disk may be in another machine or pod that has the same address.
     pub(super) claim: Option<[u8; 32]>,
     /// See [`sources_digest`].
     pub(super) sources: Option<[u8; 32]>,

@@ -168,3 +168,45 @@ async fn changing_instance_name_ends_no_revocation_and_causes_no_restart_loop() 
     client.logged("gives yet another name").await;
     assert!(!client.log_text().contains("taking the node name"));
 }
+
+#[tokio::test]
+async fn record_follows_a_disk_to_a_new_pod_with_the_same_address() {
+    let uid = Arc::new(std::sync::Mutex::new(""));
+    let current = Arc::clone(&uid);
+    let api = mock(move |_, _, _| {
+        let extra = json!({
+            "authentication.kubernetes.io/pod-name": ["n2"],
+            "authentication.kubernetes.io/pod-uid": [*current.lock().unwrap()],
+        });
+        let user = json!({"username": "system:serviceaccount:shop:web", "extra": extra});
+        let status = json!({"authenticated": true, "audiences": ["ours"], "user": user});
+        Some(json!({"status": status}).to_string())
+    })
+    .await;
+    let world = World::new();
+    let ca = rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap();
+    let file = |name, text: &str| world.write(name, text).display().to_string();
+    let (ca, reviewer) = (file("api.pem", &ca.cert.pem()), file("reviewer", "r.e.v"));
+    let rule = format!(
+        "secure_join {{ rules {{ platform = \"k8s\" namespace = \"shop\" service_account = \"web\" \
+         audience = \"ours\" host = \"http://{api}\" ca_file = {ca:?} token_file = {reviewer:?} }} }}"
+    );
+    let cluster = Secured::start(world, 1, &rule).await;
+    for pod in ["first-pod", "second-pod"] {
+        *uid.lock().unwrap() = pod;
+        let token = Signer::new().sign(json!({"kubernetes.io": {"pod": {"uid": pod}}}));
+        let path = cluster.world.write("pod-token", &token);
+        let settings = format!(
+            "-hcl=secure_join {{ enabled = true platform = \"k8s\" kubernetes_token_file = \"{}\" }}",
+            path.display()
+        );
+        let mut client = cluster.client(2, &[&cluster.trust(), &settings], Env::new());
+        cluster.admits(&client, "n2").await;
+        eventually(&format!("the one record names {pod}"), || async {
+            let records = cluster.records().await;
+            matches!(&records[..], [only] if only.to_string().contains(pod)).then_some(())
+        })
+        .await;
+        client.kill().await;
+    }
+}
