@@ -29,6 +29,7 @@ use quorate_autojoin::join::{Call, Pace};
 use quorate_base::host::lock;
 use quorate_base::types::Reason;
 use quorate_providers::{Io, Kind, MachineAnswer, MachineId, OwnCloud, Query, ResolveError, Retry};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 pub use inquiry::Inquiry;
@@ -42,6 +43,10 @@ pub use verdict::{CONFIRMATION, Observation, Verdict, Witness};
 /// The pause between two questions about machines by their ids. A question has a limited size, so the
 /// load on the cloud does not grow with the number of failed members.
 const BY_ID_PAUSE: Duration = Duration::from_secs(5);
+/// How long a duty waits behind the call of another, so that its own still fits into an enrolment.
+const QUEUE_MAX: Duration = Duration::from_secs(8);
+/// How many duties may wait like that. Lists that hang thus take at most half of a server's 512 enrolments.
+const QUEUE_PLACES: usize = 256;
 /// How old a list may be for [`Directory::reuse`]: older than the longest backoff.
 const REUSED_FOR: Duration = Duration::from_mins(10);
 /// A query that nobody asks for is forgotten after this, which is longer than any API's pause.
@@ -55,6 +60,7 @@ pub struct Directory {
     io: Arc<Io>,
     queries: Arc<Mutex<Vec<Entry>>>,
     by_id: Arc<Paced<AnswersById>>,
+    queue: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
@@ -87,6 +93,7 @@ impl Directory {
             io: Arc::new(io),
             queries: Arc::default(),
             by_id: Arc::new(Paced::new()),
+            queue: Arc::new(Semaphore::new(QUEUE_PLACES)),
         }
     }
 
@@ -120,10 +127,8 @@ impl Directory {
                 return known;
             }
         }
-        source
-            .lists
-            .ask(asker, None, self.read(&source, asker))
-            .await
+        let call = self.read(&source, asker);
+        source.lists.ask(asker, None, Duration::MAX, call).await
     }
 
     /// For a duty: a list that was begun at or after `since`, because an older one may name an earlier
@@ -132,7 +137,11 @@ impl Directory {
         let source = self.source(query);
         source.needs_serials.store(true, Ordering::Relaxed);
         let call = self.read(&source, Asker::Duty);
-        source.lists.ask(Asker::Duty, Some(since), call).await
+        // Without a place in the queue, a duty still gets a list that needs no wait for another's call.
+        let place = self.queue.try_acquire();
+        let queue_max = place.as_ref().map_or_default(|_| QUEUE_MAX);
+        let lists = &source.lists;
+        lists.ask(Asker::Duty, Some(since), queue_max, call).await
     }
 
     /// For a server: waits for a list that is begun from now on, unless the provider fails meanwhile.

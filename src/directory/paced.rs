@@ -9,8 +9,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// How long a duty waits for its turn. Otherwise it is told when to come back.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How long it waits behind the call of another, so that its own still fits into an enrolment.
-const QUEUE_MAX: Duration = Duration::from_secs(8);
 
 /// What an asker gets.
 #[derive(Debug)]
@@ -68,16 +66,18 @@ impl<T: Clone> Paced<T> {
         }
     }
 
-    /// Makes the `call`, unless the last answer is fresh or the pace forbids it.
+    /// Makes the `call`, unless the last answer is fresh or the pace forbids it. Waits behind the call
+    /// of another asker for at most `queue_max`.
     pub(crate) async fn ask(
         &self,
         asker: Asker,
         since: Option<Instant>,
+        queue_max: Duration,
         call: impl Future<Output = (T, Call)>,
     ) -> Turn<T> {
-        let (patience, queue_max) = match asker {
-            Asker::Duty => (PATIENCE, QUEUE_MAX),
-            Asker::Client { .. } | Asker::Server { .. } => (Duration::ZERO, Duration::MAX),
+        let patience = match asker {
+            Asker::Duty => PATIENCE,
+            Asker::Client { .. } | Asker::Server { .. } => Duration::ZERO,
         };
         let calling = timeout(queue_max, self.calling.lock()).await;
         let known = self.peek(asker, since);
@@ -116,7 +116,7 @@ impl<T: Clone> Paced<T> {
         call: impl Fn() -> F,
     ) -> T {
         loop {
-            let turn = self.ask(asker, since, call()).await;
+            let turn = self.ask(asker, since, Duration::MAX, call()).await;
             let is_far = turn.next_in > PATIENCE;
             match turn.last {
                 Some(last) if turn.is_fresh || is_far && has_failed(&last) => return last,

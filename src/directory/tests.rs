@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicUsize;
 
 use futures_util::future::join_all;
-use quorate_providers::internal::{FakeDns, Http, HttpError, Request};
+use quorate_providers::internal::{FakeDns, FakeFiles, Http, HttpError, Request};
 use quorate_providers::{BoxFuture, Environment, Reply};
 use tokio::time::advance;
 
@@ -142,4 +142,35 @@ async fn new_list_waits_for_the_providers_interval_and_never_returns_an_old_answ
     advance(Duration::from_secs(1)).await;
     assert!(!Arc::ptr_eq(&first, &directory.new_list(&robot()).await));
     assert_eq!(began.elapsed().as_secs(), 60);
+}
+
+/// An API that never answers.
+#[derive(Debug)]
+struct Hung;
+
+impl Http for Hung {
+    fn send(&self, _request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
+        Box::pin(std::future::pending())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn list_that_hangs_holds_few_duties_and_no_other_list() {
+    let files = FakeFiles::default().with("/list", "192.0.2.1\n");
+    let io = Io::new(Environment::fixed([]), FakeDns::default());
+    let directory = Directory::new(io.with_http(Hung).with_files(files));
+    let (hung, began) = (cloud(), Instant::now());
+    let wait = |_| async {
+        directory.list_since(&hung, began).await;
+        began.elapsed()
+    };
+    let other = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let file = Query::parse("provider=file path=/list").unwrap();
+        assert!(directory.list_since(&file, began).await.is_fresh);
+        assert!(began.elapsed() < QUEUE_MAX);
+    };
+    let (waits, ()) = tokio::join!(join_all((0..512).map(wait)), other);
+    let held = waits.iter().filter(|wait| wait.as_secs() >= 1);
+    assert_eq!(held.count(), QUEUE_PLACES);
 }
