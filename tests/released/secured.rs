@@ -62,12 +62,17 @@ pub(super) async fn servers(world: &World, program: &str) -> Vec<Agent> {
     world.servers(3, &words(&server_flags(world)))
 }
 
-/// Starts a client of `program` with a new join token, and waits until it serves.
-pub(super) async fn enrol(program: &str, world: &World, n: u8, server: &Agent) -> Agent {
+/// The flags of a client with a new join token.
+pub(super) async fn new_client_flags(world: &World, n: u8, server: &Agent) -> Vec<String> {
     server.write("before", "1").await;
     let created = quorate(&["secure-join", "token", "create"], Some(server.url(""))).await;
     assert_eq!(created.code, Some(0), "{created:?}");
-    let flags = [world.flags(n), client_flags(world, created.stdout.trim())].concat();
+    [world.flags(n), client_flags(world, created.stdout.trim())].concat()
+}
+
+/// Starts a client of `program` with a new join token, and waits until it serves.
+pub(super) async fn enrol(program: &str, world: &World, n: u8, server: &Agent) -> Agent {
+    let flags = new_client_flags(world, n, server).await;
     let client = Agent::start_program(program, world.addr(n), flags);
     client.write("before", "1").await;
     client

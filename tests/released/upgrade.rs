@@ -253,6 +253,34 @@ async fn new_client_enrols_and_works_with_released_servers() {
 
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
+async fn reason_of_a_new_client_without_gossip_does_no_harm_to_released_servers() {
+    let world = World::of(&released());
+    let servers = secured::servers(&world, &released()).await;
+    let flags = secured::new_client_flags(&world, 4, &servers[0]).await;
+    // It enrols, and then looks for gossip at a port that the servers do not use.
+    let mistake = ["-serf-lan-port=9301", "-log-level=debug"].map(str::to_owned);
+    let mistaken = [flags.as_slice(), &mistake].concat();
+    let mut client = Agent::start_program(our_program(), world.addr(4), mistaken);
+    client
+        .logged("no server has taken this client's reason")
+        .await;
+
+    let why = client.get_json("/v1/agent/why").await;
+    assert_eq!(why["Code"], "peers-unreachable");
+    for server in &servers {
+        server.write("meanwhile", "1").await;
+        let fleet = server.get_json("/v1/operator/fleet").await;
+        assert_eq!(fleet["Agents"], 3);
+        assert!(!fleet.to_string().contains("peers-unreachable"), "{fleet}");
+    }
+
+    client.kill().await;
+    let repaired = Agent::start_program(our_program(), world.addr(4), flags);
+    repaired.write("afterwards", "1").await;
+}
+
+#[tokio::test]
+#[ignore = "takes the released program: just upgrade"]
 async fn servers_of_both_releases_take_turns_as_the_leader() {
     let (world, older) = (World::new(), World::of(&released()));
     let old = older.agent(2, &["-server", "-bootstrap-expect=1", SOON]);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::fleet::{NodeReport, REPORT_INTERVAL};
+use quorate_base::log::debug;
 use quorate_base::types::WarningCode;
 use quorate_server::protocol::call;
 use tokio::time::Instant;
@@ -54,6 +55,7 @@ impl Attempts {
         if send(components, report, *server).await {
             self.failures = 0;
         } else {
+            debug!(target: "agent", addr = %server, "no server has taken this client's reason");
             self.failures = self.failures.saturating_add(1);
             self.turn = self.turn.wrapping_add(1);
         }
