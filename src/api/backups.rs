@@ -1,29 +1,23 @@
 //! What the leader reports about its scheduled backups. A [`Report`] is sent between agents, and is
 //! also the body of `/v1/operator/backups`.
 
+use quorate_backup::Machine;
+pub use quorate_backup::Purpose;
 pub use quorate_backup::bucket::StoredBackup;
-use quorate_backup::{Machine, Name};
-use quorate_base::types::{ClusterId, RaftId};
+pub use quorate_backup::recovery::{Choice, Source};
+use quorate_base::types::RaftId;
 use serde::{Deserialize, Serialize};
 
-/// An operator's `replace-cluster`.
-#[derive(Debug, Clone, Copy)]
-pub struct Replacement {
-    pub old: ClusterId,
-    /// The backup to restore instead of the newest.
-    pub backup: Option<Name>,
-    pub clients_follow: bool,
-    /// Whether to go on although the cloud still has the old machines.
-    pub is_forced: bool,
-}
-
-/// What follows from a [`Replacement`] that the store has taken.
-#[derive(Debug, Clone)]
-pub enum Replaced {
-    /// The servers restore the backup at this URL.
-    Restores(String),
-    /// The servers keep their own data. The text is for the operator.
-    Continues(String),
+/// The body of `/v1/operator/raft/recover`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RecoveryReport {
+    /// The plan, or what applying it has done.
+    pub lines: Vec<String>,
+    /// Applies the plan. `None` if there is none.
+    pub digest: Option<String>,
+    /// What has to happen before there can be a plan.
+    pub obstacle: Option<String>,
 }
 
 /// What one server tells another about itself and its backups.

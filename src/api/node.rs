@@ -24,7 +24,7 @@ use quorate_state::{Answer, Applied, Command, Query, SessionEntry};
 use serde::{Deserialize, Serialize};
 
 use super::audit::AgentChange;
-use super::backups::{self, Replaced, Replacement, StoredBackup};
+use super::backups::{self, Choice, RecoveryReport, StoredBackup};
 use super::fleet::FleetOverview;
 use super::wan::Wan;
 use super::{AccessControl, ApiCaller, Outcome, Reading, Select, Workers, enrolment, limits};
@@ -370,10 +370,6 @@ pub trait Node: Send + Sync + 'static {
     /// Adds one, and returns its URL.
     fn save_backup(&self) -> Pending<'_, String>;
 
-    /// Lets a server that waits to restore a backup go on. Returns `None`, and does nothing, on any
-    /// other agent.
-    fn replace_from_backup(&self, replacement: Replacement) -> Pending<'_, Option<Replaced>>;
-
     /// This agent's network coordinate; `None` if coordinates are disabled.
     fn coordinate(&self) -> Option<Coordinate>;
 
@@ -400,9 +396,8 @@ pub trait Node: Send + Sync + 'static {
     /// The host's clock in milliseconds since 1970.
     fn now_ms(&self) -> u64;
 
-    /// Names this server's cluster as the successor of the lost cluster `old`. Unless
-    /// `clients_follow` is set, the clients of `old` wait for another call.
-    fn replace_cluster(&self, old: ClusterId, clients_follow: bool) -> Pending<'_, ()>;
+    /// Plans a recovery on this server, and with the plan's `digest` carries it out.
+    fn recover(&self, choice: Choice, digest: Option<String>) -> Pending<'_, RecoveryReport>;
 
     /// Withdraws this server from a stuck attempt to bootstrap a cluster.
     fn abandon_founding(&self) -> Pending<'_, Abandoned>;

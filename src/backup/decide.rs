@@ -488,7 +488,7 @@ impl Observed {
 
     /// Passes once a successor may be formed without an operator.
     fn prove_loss(&self, manifest: &Manifest, missing: Vec<Server>) -> Step<()> {
-        // The cloud is asked in any case, so that `replace-cluster` knows whether the machines exist.
+        // The cloud is asked in any case, so that `raft recover` knows whether the machines exist.
         let report = self.ask_cloud(manifest, missing)?;
         let stored = self.stored(manifest)?;
         require(!stored.has_other_key, Cause::OtherKey)?;

@@ -13,6 +13,7 @@ mod location;
 mod manifest;
 pub mod observed;
 mod records;
+pub mod recovery;
 pub mod stop;
 
 pub use import::History;

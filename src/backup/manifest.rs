@@ -99,7 +99,7 @@ pub struct Challenge {
     pub(crate) order: Option<Order>,
 }
 
-/// An operator's `replace-cluster`. An objection removes it, so it cannot take effect at a later outage.
+/// An operator's `raft recover`. An objection removes it, so it cannot take effect at a later outage.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Order {
     /// The order counts only for servers that reach this one.

@@ -158,7 +158,7 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
                 "{name} needs no new credentials for this. If it should stay in its cluster, correct its \
                  `retry_join`. To move it here, go to its machine, {}. \
                  If these servers replace that cluster, it follows within a minute of \
-                 `quorate operator raft replace-cluster`; `quorate info -why` on the leader has the id.",
+                 `quorate operator raft recover` on a server.",
                 Reset::ELSEWHERE
             ),
         ),

@@ -85,11 +85,10 @@ impl Deployment {
         }
     }
 
-    /// Loses all servers, starts new ones, and follows a section of the page on recovery.
-    async fn replace_cluster(&mut self, heading: &str) {
+    /// Loses all servers, starts new ones, and recovers with these flags.
+    async fn replace_cluster(&mut self, flags: &str) {
         let own = self.ask(&self.servers[0], "/v1/agent/self").await.unwrap();
         let old = own["Stats"]["quorate"]["cluster_id"].as_str().unwrap();
-        self.shell.replacements.push(("OLD_ID", old.to_owned()));
         self.lose(&[1, 2, 3]).await;
         for client in &self.clients {
             eventually("the client misses its servers", || async {
@@ -104,14 +103,8 @@ impl Deployment {
             why.to_string().contains(old).then_some(())
         })
         .await;
-        for line in commands("recovery.md", heading).iter().skip(1) {
-            if line.contains("info -why") {
-                self.are_ready().await;
-            }
-            self.run(line).await;
-        }
+        self.world.recover(1, flags).await;
         self.are_ready().await;
-        self.shell.replacements.pop();
     }
 }
 
@@ -195,18 +188,14 @@ async fn secured_cluster_recovers_from_lost_quorum_and_from_a_backup() {
     let _turn = super::turn().await;
     let mut deployment = cluster().await;
     deployment.lose(&[2, 3]).await;
-    deployment.servers[0].kill().await;
-    for line in commands("recovery.md", "Most servers are lost") {
-        deployment.run(&line).await;
-    }
-    deployment.servers.iter_mut().for_each(Agent::restart);
+    deployment.world.recover(1, "").await;
+    deployment.servers[1..].iter_mut().for_each(Agent::restart);
     deployment.serves().await;
 
     deployment.run("quorate snapshot save backup.snap").await;
     deployment.add_platform_client(6).await;
-    deployment
-        .replace_cluster("All servers are lost, and there is a backup")
-        .await;
+    let from = format!("-from={}", deployment.world.path("backup.snap").display());
+    deployment.replace_cluster(&from).await;
     deployment.serves().await;
     deployment.resolves(6, "api.service.consul", 6).await;
     assert_eq!(deployment.run("quorate kv get kept").await, "1");
@@ -218,9 +207,13 @@ async fn secured_cluster_is_replaced_without_a_backup_or_its_gossip_key() {
     let _turn = super::turn().await;
     let mut deployment = cluster().await;
     deployment.rotate_gossip_key().await;
-    deployment
-        .replace_cluster("All servers are lost, and there is no backup")
-        .await;
+    deployment.replace_cluster("-empty").await;
     deployment.resolves(5, "api.service.consul", 5).await;
+    // The group was part of the lost data. `setup` has left its token in this file.
+    let mut admit = commands("deploy.md", "4. Admit a client").into_iter();
+    let admit = admit.find(|line| line.contains(" admit ")).unwrap();
+    deployment
+        .run(&admit.replace(" admit ", " admit -join-token-file=standard-input "))
+        .await;
     deployment.serves().await;
 }

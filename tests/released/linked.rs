@@ -328,9 +328,9 @@ async fn restore_at_bootstrap(commit: &str, folder: &str) {
     );
     let server = stored.empty_server(&["-bootstrap-expect=1", &block]);
     server.logged("restore-waiting").await;
-    let replace = format!("/v1/operator/raft/replace-cluster?id={}", lost.display());
-    let (status, body) = server.put(&replace, "").await;
-    assert_eq!(status, 200, "{body}");
+    // The archive has put the store into another folder.
+    let output = stored.world.recover_in("new", "-move").await;
+    assert!(output.contains(lost.to_str().unwrap()), "{output}");
     server.logged("restored the backup").await;
     drop_modify_indexes(&mut stored.keys);
     drop_modify_indexes(&mut stored.listings);

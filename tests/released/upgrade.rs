@@ -347,8 +347,7 @@ async fn backups_go_on_through_an_upgrade_and_restore_a_later_loss() {
     let new = elsewhere.servers(3, &flags);
     // With other addresses, or without a cloud, a restore needs this command.
     explains(&new[0], &["another retry_join", &id]).await;
-    let replace = format!("/v1/operator/raft/replace-cluster?id={id}");
-    put(&new[0], &replace, &Value::Null).await;
+    elsewhere.recover(1, "").await;
     assert_eq!(first_answer(&new[0], "before").await, "1");
     assert_eq!(first_answer(&new[0], "after").await, "2");
 }

@@ -23,6 +23,7 @@ pub(crate) mod manual;
 mod names;
 mod netns;
 mod preload;
+mod recover;
 pub(crate) mod scaling_group;
 mod throughout;
 mod timing;

@@ -56,7 +56,7 @@ fn explain(own: ClusterId, other: ClusterId, conflict: &Conflict) -> String {
     format!(
         "this client belongs to cluster {own}, but none of its servers is alive; {} at {} belongs \
          to cluster {other}; if that cluster replaces the old one, run `quorate operator raft \
-         replace-cluster {own}` on one of its servers, unless a recovery has done so",
+         recover` on one of its servers, unless a recovery has done so",
         conflict.theirs, conflict.theirs.addr
     )
 }

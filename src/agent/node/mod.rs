@@ -292,13 +292,6 @@ impl Node for AgentNode {
         store::save(Arc::clone(&self.components), self.caller()).boxed()
     }
 
-    fn replace_from_backup(
-        &self,
-        replacement: backups::Replacement,
-    ) -> Pending<'_, Option<backups::Replaced>> {
-        self.components.replace_from_backup(replacement).boxed()
-    }
-
     fn enrolment(&self, operation: Operation) -> Pending<'_, serde_json::Value> {
         async move {
             let json = self.ask(call::enrolment(operation)).await?;
@@ -493,12 +486,12 @@ impl Node for AgentNode {
         self.components.host.now_ms()
     }
 
-    fn replace_cluster(
+    fn recover(
         &self,
-        old: quorate_base::types::ClusterId,
-        clients_follow: bool,
-    ) -> Pending<'_, ()> {
-        self.components.replace_cluster(old, clients_follow).boxed()
+        choice: backups::Choice,
+        digest: Option<String>,
+    ) -> Pending<'_, backups::RecoveryReport> {
+        self.components.recover(choice, digest).boxed()
     }
 
     fn abandon_founding(&self) -> Pending<'_, Abandoned> {

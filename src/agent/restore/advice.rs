@@ -12,6 +12,7 @@ use quorate_base::types::{ClusterId, Warning, short_list};
 use super::observe::OBJECTION_TIME;
 
 pub(super) const NEEDS_OPERATOR: &str = "new servers would wait for an operator";
+const RECOVER: &str = "`quorate operator raft recover`";
 const NO_CONDITIONS: &str =
     "does not support conditional writes (If-None-Match, or hard links in a folder)";
 
@@ -117,43 +118,37 @@ impl<'a> Advice<'a> {
     pub(super) fn for_blank(&self, cause: &Cause) -> Warning {
         let place = self.place;
         let old = self.manifest.cluster;
-        let command = command(old);
         let advice = match cause {
             Cause::Released => return released(old, self.reset),
             Cause::Outdated(later) => return outdated(place, old, *later),
-            Cause::OtherKey => unusable(&BucketError::OtherKey(String::new()), old).advice,
+            Cause::OtherKey => unusable(&BucketError::OtherKey(String::new())).advice,
             Cause::EmptyStore => {
                 "Mount the folder on this server, or correct its backup.url.".to_owned()
             }
             Cause::Confirming { is_slow: true } => format!(
                 "The cloud no longer lists them, which it can also say of new machines. The servers go \
-                 on within five minutes, or sooner after {command}."
+                 on within five minutes, or sooner after {RECOVER}."
             ),
             Cause::Confirming { is_slow: false } => format!(
                 "Nothing is needed: the servers go on unless a leader objects within {} s.",
                 OBJECTION_TIME.as_secs()
             ),
-            Cause::SeveralClusters(_) => format!(
-                "The store belongs to cluster {old}. Compare them with `quorate snapshot list '{place}'`. Once the servers of the right one \
-                 are gone for good, run `quorate operator raft replace-cluster ID` here."
-            ),
-            Cause::Copied => format!(
-                "Choose a backup of the original with `quorate snapshot list '{place}'`; each leader has \
-                 logged its own. Once the servers of both are gone for good, run `quorate operator raft \
-                 replace-cluster -backup=URL {old}` here."
+            Cause::SeveralClusters(_) | Cause::Copied => format!(
+                "The store belongs to cluster {old}. Choose a backup with `quorate snapshot list '{place}'`; \
+                 each leader has logged its own. Once the servers of all are gone for good, run \
+                 `quorate operator raft recover -from=URL` here."
             ),
             Cause::CopiedStore => format!(
-                "To rehearse a loss, or if this store takes the original's place, run {command} here."
+                "To rehearse a loss, or if this store takes the original's place, run {RECOVER} here."
             ),
-            Cause::BackupsMissing => format!(
-                "A rule of the bucket may have expired them. Start a server that has the data, or \
-                 put a backup back. To start without any data, run {command} here."
-            ),
+            Cause::BackupsMissing => "A rule of the bucket may have expired them. Start a server that \
+                has the data, or put a backup back. To start without any data, run `quorate operator \
+                raft recover -empty` here."
+                .to_owned(),
             Cause::OtherSources => format!(
                 "If this is another cluster, such as staging, give it its own backup.url and restart \
                  its servers. Never go on at a backup.url that a running cluster uses. If this is a \
-                 copy of its backups, or its servers are gone for good, run {command} here; for a copy, \
-                 add -force before the id."
+                 copy of its backups, or its servers are gone for good, run {RECOVER} here."
             ),
             Cause::NoBootstrap(_) => "Start their replacements, and give all servers the same \
                 `bootstrap_expect`. They then continue with the newest data by themselves."
@@ -201,25 +196,22 @@ impl<'a> Advice<'a> {
     }
 
     fn moved(&self, cause: &Cause) -> Warning {
-        let command = command(self.manifest.cluster);
         let advice = match cause {
             Cause::AwaitsLeader => {
                 "This takes about 25 s once most servers run. If it lasts, `quorate \
                 info -why` on the leader says why."
                     .to_owned()
             }
-            Cause::Behind(_) => format!(
-                "To restore that backup, stop all servers, run {} on each, and start \
-                 them. To go on with the older data, run {command} here.",
-                self.reset.command()
-            ),
+            Cause::Behind(_) => {
+                format!("Run {RECOVER} here, which shows how to go on with either.")
+            }
             Cause::EmptyStore => format!(
-                "If this is a new store, as for a drill, run {command} here. Otherwise correct backup.url, or mount its folder."
+                "If this is a new store, as for a drill, run {RECOVER} here. Otherwise correct backup.url, or mount its folder."
             ),
             _ => format!(
                 "If these disks are copies, as for a drill, give the servers another backup.url and \
                  a network of their own. If the \
-                 cloud's API is at fault, repair that. If the former servers are gone for good, run {command} here."
+                 cloud's API is at fault, repair that. If the former servers are gone for good, run {RECOVER} here."
             ),
         };
         Warning::new(
@@ -232,32 +224,27 @@ impl<'a> Advice<'a> {
     }
 
     pub(super) fn replaced(&self) -> Warning {
-        let command = command(self.manifest.cluster);
         let was_asked = self
             .own
             .is_some_and(|own| self.manifest.has_replaced(own, &self.observed.own));
         let if_copied = if was_asked {
-            String::new()
+            ""
         } else {
-            format!(
-                "This cluster was never asked. If somebody has copied the files of another store here, \
-                 as after a drill, keep this cluster's data, and run {command} here. Otherwise choose one cluster. "
-            )
+            "This cluster was never asked, so somebody may have copied the files of another store here, \
+             as after a drill. "
         };
         Warning::new(
             self.line(&Cause::Replaced),
             format!(
-                "{if_copied}To add this server to the successor, {}. \
-                 To go on with this cluster instead, which loses the successor's writes, stop the \
-                 successor's servers, start most of this cluster's, and run {command} here.",
-                self.reset
+                "{if_copied}Run {RECOVER} here. It shows how this server joins the successor, or goes on \
+                 instead of it."
             ),
         )
     }
 
     /// The warning of a leader whose backups come from more than one history.
     pub(super) fn fork(&self) -> Option<Warning> {
-        let command = command(self.own.filter(|own| *own == self.manifest.cluster)?);
+        self.own.filter(|own| *own == self.manifest.cluster)?;
         match self.manifest.fork? {
             Fork::Reverted(backup) => {
                 let url = self.place.below(&backup.to_string());
@@ -267,7 +254,7 @@ impl<'a> Advice<'a> {
                     ),
                     format!(
                         "New backups count as the newest, and that one is kept. If you want its data, give \
-                         its URL to `quorate snapshot restore`. To end this warning, run {command} on a server."
+                         its URL to `quorate snapshot restore`. To end this warning, run {RECOVER} on a server."
                     ),
                 ))
             }
@@ -277,7 +264,7 @@ impl<'a> Advice<'a> {
                     self.line(&Cause::Copied)
                 ),
                 format!(
-                    "Stop the copy, or give it another backup.url. Then run {command} on a server of the original."
+                    "Stop the copy, or give it another backup.url. Then run {RECOVER} on a server of the original."
                 ),
             )),
             Fork::Confirmed => None,
@@ -291,7 +278,7 @@ impl<'a> Advice<'a> {
         } = self;
         let others = [&manifest.cluster].into_iter().chain(&manifest.rivals);
         let others: Vec<_> = others.filter(|other| Some(**other) != self.own).collect();
-        if let Some(first) = others.first() {
+        if !others.is_empty() {
             return Some(Warning::new(
                 format!(
                     "{place} also has backups of cluster {}, so {NEEDS_OPERATOR}",
@@ -299,9 +286,8 @@ impl<'a> Advice<'a> {
                 ),
                 format!(
                     "If that cluster still runs, give it another backup.url. Once it no longer uses this \
-                     one, run {} here. If this cluster should have its data, first find its last backup \
-                     with `quorate snapshot list`, and give that URL to `quorate snapshot restore`.",
-                    command(**first)
+                     one, run {RECOVER} here. If this cluster should have its data, first find its last backup \
+                     with `quorate snapshot list`, and give that URL to `quorate snapshot restore`."
                 ),
             ));
         }
@@ -332,7 +318,7 @@ pub(super) fn held(cluster: ClusterId, is_fenced: bool, why: &dyn Display) -> Wa
     )
 }
 
-/// A server that does not know of the backup accepts `replace-cluster`, which cannot be taken back.
+/// A server that does not know of the backup accepts a recovery without it, which cannot be taken back.
 pub(super) fn released(old: ClusterId, reset: Reset<'_>) -> Warning {
     Warning::new(
         format!("cluster {old} has a backup, but was replaced on a server that did not know of it"),
@@ -345,16 +331,14 @@ pub(super) fn released(old: ClusterId, reset: Reset<'_>) -> Warning {
 }
 
 /// The warning of a blank server whose store ends with `old`, while clients belong to a `later` cluster.
-pub(super) fn outdated(place: &Location, old: ClusterId, later: ClusterId) -> Warning {
+fn outdated(place: &Location, old: ClusterId, later: ClusterId) -> Warning {
     Warning::new(
         format!(
             "{place} is outdated: it ends with cluster {old}, but clients belong to its successor {later}"
         ),
-        format!(
-            "Give the servers the backup.url of that successor, or start its servers. To restore this \
-             store's newest backup instead, which loses all of the successor's writes, run {} here.",
-            command(later)
-        ),
+        "Give the servers the backup.url of that successor, or start its servers. To restore this \
+         store's newest backup instead, which loses all of the successor's writes, run `quorate \
+         operator raft recover -force` here.",
     )
 }
 
@@ -362,12 +346,8 @@ pub(super) fn survivor_waits(why: &dyn Display) -> Warning {
     Warning::new(
         format!("the other servers cannot go on by themselves: {why}"),
         "If the missing servers can come back, start or reconnect them. Otherwise remove that obstacle, \
-         or see `quorate operator raft recover --plan`; writes that only they had are then lost.",
+         or run `quorate operator raft recover`; writes that only they had are then lost.",
     )
-}
-
-fn command(old: ClusterId) -> String {
-    format!("`quorate operator raft replace-cluster {old}`")
 }
 
 fn doubt(old: ClusterId, why: &dyn Display) -> Warning {
@@ -377,10 +357,9 @@ fn doubt(old: ClusterId, why: &dyn Display) -> Warning {
         ),
         format!(
             "If this is another cluster, give it its own backup.url. Otherwise, if those servers can come \
-             back, start or reconnect them. If they are gone for good, run {} \
+             back, start or reconnect them. If they are gone for good, run {RECOVER} \
              here; their writes since the backup are then lost. If the store or the \
-             cloud's API is at fault, it is enough to repair that.",
-            command(old)
+             cloud's API is at fault, it is enough to repair that."
         ),
     )
 }
@@ -398,18 +377,16 @@ pub(super) fn unreadable(error: BucketError) -> Warning {
     Warning::new(line, error.remedy().unwrap_or(advice))
 }
 
-/// The warning for a backup of `old` that cannot be read.
-pub(super) fn unusable(error: &BucketError, old: ClusterId) -> Warning {
-    let older = format!(
-        "To restore an older backup, choose one with `quorate snapshot list`, and run `quorate \
-         operator raft replace-cluster -backup=URL {old}` here."
-    );
+/// The warning for a backup that cannot be read.
+pub(super) fn unusable(error: &BucketError) -> Warning {
+    let older = "To restore an older backup, choose one with `quorate snapshot list`, and run `quorate \
+        operator raft recover -from=URL` here.";
     let advice = match error {
         BucketError::Store(_) => {
             let general = "Repair the store or this server's rights there; it keeps trying.";
             error.remedy().unwrap_or(general).into()
         }
-        BucketError::Damaged(_) => older,
+        BucketError::Damaged(_) => older.to_owned(),
         BucketError::OtherKey(_) => {
             format!(
                 "If this is another cluster, or should start without that data, give the servers another \

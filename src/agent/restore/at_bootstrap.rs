@@ -156,8 +156,7 @@ impl Successor<'_> {
                     sound_at = Instant::now();
                 }
                 Err(error) => {
-                    let old = self.components.membership.predecessors().held();
-                    let warning = unusable(&error, old.unwrap_or(self.cluster));
+                    let warning = unusable(&error);
                     warnings.set(WarningCode::RestoreWaiting, Some(warning));
                     failed_at = Some(Instant::now());
                     if sound_at.elapsed() > PATIENCE && !matches!(error, BucketError::Damaged(_)) {
@@ -203,7 +202,10 @@ impl Successor<'_> {
         }
         if !self.components.backups.awaits_restore(self.raft) {
             let held = self.components.membership.predecessors().clusters();
-            let released = self.components.record(all(held, true)).await;
+            let released = self
+                .components
+                .record(Predecessors::of_all(held, true))
+                .await;
             return released
                 .map(|()| true)
                 .map_err(|it| BucketError::store(chain(&it)));
@@ -354,19 +356,12 @@ impl Successor<'_> {
     }
 }
 
-fn all(clusters: impl IntoIterator<Item = ClusterId>, clients_follow: bool) -> Predecessors {
-    let each = clusters
-        .into_iter()
-        .map(|it| Predecessors::of(it, clients_follow));
-    each.fold(Predecessors::default(), |all, it| all.merged(&it))
-}
-
 impl Components {
     /// Makes this blank server's cluster the successor of `lost`, which serves only after its restore.
     pub(super) async fn hold_clients_of(
         &self,
         lost: BTreeSet<ClusterId>,
     ) -> Result<(), DataDirError> {
-        self.record(all(lost, false)).await
+        self.record(Predecessors::of_all(lost, false)).await
     }
 }

@@ -22,8 +22,6 @@ use super::observe::{Observer, POLL_INTERVAL, READ_INTERVAL};
 use super::partners::peers;
 use super::role::last_state;
 use crate::components::Components;
-use crate::error::End;
-use crate::server::identity::HandedOver;
 
 /// The pause after a change in raft. It doubles, because a new server learns its machine within a moment.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -311,21 +309,14 @@ impl<'a> Watcher<'a> {
     }
 
     async fn restart_blank(&self) {
-        let handed_over = HandedOver {
-            cluster: self.cluster,
-            raft_id: self.raft.status().id,
-        };
-        if let Err(error) = self
+        warn!(target: "agent.backup", cluster_id = %self.cluster,
+            "the quorum is lost for good, and the store has this server's data");
+        let restarted = self
             .components
-            .dir
-            .work(move |dir| handed_over.store(dir))
-            .await
-        {
+            .restart_blank(self.cluster, self.raft.status().id);
+        if let Err(error) = restarted.await {
             return warn!(target: "agent.backup", error = %chain(&error), "cannot take the raft data out of use, will retry");
         }
-        warn!(target: "agent.backup", cluster_id = %self.cluster,
-            "the quorum is lost for good, and the store has this server's data; restarting to restore it");
-        let _already_ending = self.components.end.try_send(End::Restart);
         std::future::pending::<()>().await;
     }
 }

@@ -22,19 +22,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_api::backups::Replacement;
 use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, ReplacementDecision, consider};
 use quorate_base::datadir::{DataDirError, PeerAddress};
 use quorate_base::host::sleep_to_tick;
 use quorate_base::log::warn;
-use quorate_base::types::{ClusterId, FleetInterval, Member, Reason, chain, short_list};
+use quorate_base::types::{ClusterId, FleetInterval, Member, Reason, chain};
 use quorate_gossip::ConflictKind;
 use quorate_gossip::members::{alive_servers, other_servers};
-use quorate_http::NodeError;
 use quorate_server::protocol::call;
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::components::Components;
 use crate::error::End;
@@ -48,8 +46,6 @@ const POLL_INTERVAL: FleetInterval = FleetInterval {
 };
 /// How often a server that serves compares its record with those of the other servers.
 const SHARE_INTERVAL: Duration = Duration::from_secs(5);
-/// How often the server that took the operator's command checks whether the others have it.
-const SHARED_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Longer than an election. A client looks for its leader twice, this far apart, before it leaves. A
 /// server that has no leader for this long counts as a survivor.
@@ -71,9 +67,11 @@ pub(crate) async fn run(components: Arc<Components>, evidence: watch::Receiver<E
             let jitter = rand::random_range(0.75..=1.0);
             sleep(POLL_INTERVAL.at(fleet).mul_f64(jitter)).await;
         }
+        components.resume_succession().await;
         let mut done = Ok(());
-        if components.is_server() {
+        if let Some(raft) = components.raft() {
             done = components.ask_own_servers().await.map(drop);
+            done = done.and(Box::pin(components.rejoin_if_held(raft)).await);
         }
         if !is_ready() && (!components.is_server() || components.membership.cluster().is_none()) {
             done = done.and(components.ask_other_cluster().await);
@@ -86,87 +84,6 @@ pub(crate) async fn run(components: Arc<Components>, evidence: watch::Receiver<E
 }
 
 impl Components {
-    /// Names this server's cluster, or the one that it will bootstrap, as the successor of `old`.
-    pub(crate) async fn replace_cluster(
-        &self,
-        old: ClusterId,
-        clients_follow: bool,
-    ) -> Result<(), NodeError> {
-        self.check_replacement(old)?;
-        let restoring = self.replace_from_backup(Replacement {
-            old,
-            backup: None,
-            clients_follow,
-            is_forced: false,
-        });
-        if Box::pin(restoring).await?.is_some() {
-            return Ok(());
-        }
-        self.record_replacement(old, clients_follow).await
-    }
-
-    async fn record_replacement(
-        &self,
-        old: ClusterId,
-        clients_follow: bool,
-    ) -> Result<(), NodeError> {
-        let recorded = self.record(Predecessors::of(old, clients_follow)).await;
-        recorded.map_err(|error| NodeError::Failed(chain(&error)))?;
-        Box::pin(self.until_shared(Predecessors::of(old, clients_follow))).await
-    }
-
-    /// Waits until a majority of the voters has copied `record`, so that it outlasts this server.
-    /// A server without a cluster has no voters, and restarts now.
-    async fn until_shared(&self, record: Predecessors) -> Result<(), NodeError> {
-        let (Some(raft), Some(_)) = (self.raft(), self.membership.cluster()) else {
-            return Ok(());
-        };
-        let deadline = Instant::now() + SHARE_INTERVAL * 3;
-        loop {
-            let status = raft.status();
-            let asked = status.voters().map(async |voter| {
-                let (pool, addr) = (self.router.pool(), voter.peer.rpc_addr);
-                voter.id == status.id
-                    || (call::predecessors().send(pool, addr, TIMEOUT).await)
-                        .is_ok_and(|it| it.predecessors.merged(&record) == it.predecessors)
-            });
-            let answers = join_all(asked).await;
-            let (have, all) = (answers.iter().filter(|it| **it).count(), answers.len());
-            if have * 2 > all || all == 0 {
-                return Ok(());
-            }
-            if Instant::now() >= deadline {
-                return Err(NodeError::Failed(format!(
-                    "only {have} of {all} voters have recorded this, so it would be lost with this \
-                     server; the others copy it once they reach it. Repeat the command to check"
-                )));
-            }
-            sleep(SHARED_POLL_INTERVAL).await;
-        }
-    }
-
-    fn check_replacement(&self, old: ClusterId) -> Result<(), NodeError> {
-        let members = self.gossip.servers();
-        let of_old = alive_servers(&members).filter(|(it, _)| it.says.cluster == Some(old));
-        let alive = short_list(of_old.map(|(member, _)| &member.says.name));
-        let more = Predecessors::of(old, false);
-        let refusal = if !self.is_server() {
-            "this agent is a client; run this command against a server".to_owned()
-        } else if self.membership.cluster() == Some(old) {
-            format!("this server is in cluster {old}; see `quorate operator raft recover`")
-        } else if !alive.is_empty() {
-            format!(
-                "cluster {old} still has servers, which hold its data: {alive}; see `quorate \
-                 operator raft recover`, or wait until gossip reports them as failed"
-            )
-        } else if !self.membership.predecessors().merged(&more).names(old) {
-            "this cluster has reached its limit of predecessors".to_owned()
-        } else {
-            return Ok(());
-        };
-        Err(NodeError::Invalid(refusal))
-    }
-
     async fn record(&self, more: Predecessors) -> Result<(), DataDirError> {
         let before = self.membership.predecessors();
         if before.merged(&more) == before {

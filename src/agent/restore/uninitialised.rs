@@ -140,7 +140,7 @@ impl<'a> UninitialisedServer<'a> {
             _ => return Ok(Gate::Closed),
         };
         let verified = self.verify(&bucket, backup).await;
-        verified.map_err(|error| with_backup(unusable(&error, manifest.cluster)))?;
+        verified.map_err(|error| with_backup(unusable(&error)))?;
         let held = components.hold_clients_of(manifest.clusters()).await;
         held.map_err(|error| with_backup(unwritable(&error)))?;
         Ok(Gate::Restores(Arc::new(Plan {

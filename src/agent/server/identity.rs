@@ -1,5 +1,5 @@
 //! Gives a starting server its raft id: the stored one, or a new one if its node id has changed, its
-//! log is gone, or its data has become a backup or contradicts its leader's.
+//! log is gone, or its data was given up or contradicts its leader's.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use super::lost_writes::LostWrites;
 use super::rejoin_age;
 use crate::membership::cluster_id::{PREDECESSORS, RECORD as CLUSTER};
 
-/// Records that a server has stored its data as a backup, and starts without it (ADR 62). The methods
+/// Records that a server has given its data up for a successor, and starts without it (ADR 62). The methods
 /// do blocking I/O.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HandedOver {
@@ -91,7 +91,7 @@ impl Starting {
         let handed_over = HandedOver::load(dir)?.filter(|record| record.raft_id == id);
         let lost_writes = LostWrites::load(dir)?.filter(|record| record.raft_id == id);
         let detail = handed_over
-            .map(|_| "its data has become a backup")
+            .map(|_| "its cluster has a successor")
             .or_else(|| lost_writes.map(|_| "its data has writes that the cluster has lost"));
         let Some(detail) = detail.or_else(|| found.renewal(self.node_id)) else {
             return Ok(id);

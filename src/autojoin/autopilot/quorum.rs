@@ -93,7 +93,7 @@ impl fmt::Display for QuorumLost {
         }
         f.write_str(
             "; start the servers whose data is intact, or, if they are lost for good, see \
-             `quorate operator raft recover --plan`",
+             `quorate operator raft recover`",
         )
     }
 }

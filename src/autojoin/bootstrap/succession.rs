@@ -53,6 +53,11 @@ impl Predecessors {
         Self([(cluster, clients_follow)].into())
     }
 
+    pub fn of_all(clusters: impl IntoIterator<Item = ClusterId>, clients_follow: bool) -> Self {
+        let first = clusters.into_iter().take(PREDECESSORS_MAX);
+        Self(first.map(|cluster| (cluster, clients_follow)).collect())
+    }
+
     /// Whether `cluster` is replaced, by name or as part of a lineage.
     pub fn contains(&self, cluster: ClusterId) -> bool {
         self.clients_follow(cluster).is_some()

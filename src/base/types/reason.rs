@@ -98,8 +98,8 @@ reasons! {
     Joining, Well, "joining",
         "a cluster exists, and this agent is waiting to be added to it",
         "If the cluster has a leader, just wait. If it has none, bring its servers back. If all \
-         servers are lost with their data, run `quorate operator raft replace-cluster ID` on a new \
-         server, with the lost cluster's id. Only a backup can then bring the data back.";
+         servers are lost with their data, run `quorate operator raft recover` on a new \
+         server. Only a backup can then bring the data back.";
     Formed, Well, "formed",
         "the agent is in a cluster with a leader and is catching up",
         "Wait until it has applied the committed writes, is in the catalog and, if it is meant to, \
@@ -166,7 +166,7 @@ reasons! {
         "the others belong to another cluster",
         "If this agent found them by mistake, correct `retry_join`. If it should join them, stop \
          it, run `quorate reset`, and start it; none of its old data is carried over. If their \
-         cluster replaces a lost one, run `quorate operator raft replace-cluster OLD_ID` on a new \
+         cluster replaces a lost one, run `quorate operator raft recover` on a new \
          server, and all clients of the lost cluster move over.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
@@ -222,7 +222,7 @@ reasons! {
         "too many voters are missing to elect a leader",
         "Start the stopped servers whose data is intact. Check whether running servers hang or \
          have port 8300 blocked. Only if the missing servers' disks are lost for good, plan a \
-         recovery with `quorate operator raft recover --plan`. A recovery can lose the last \
+         recovery with `quorate operator raft recover`. A recovery can lose the last \
          writes.";
     NoLeader, Serving, "no-leader",
         "in a cluster, but no leader is known",

@@ -150,7 +150,7 @@ codes! {
         RestoreWaiting, "restore-waiting", While, "A server waits to restore a backup, or does not serve because its disk has moved or its cluster was replaced.";
         RestoreNeedsOperator, "restore-needs-operator", While, "If all servers were lost, their replacements could not restore a backup without your command.";
         ClusterReplaced, "cluster-replaced", While, "Another cluster has replaced this one, so both may be accepting writes. Stop one of them, whose own writes are then lost.";
-        ClientsHeld, "clients-held", While, "`replace-cluster -hold-clients` still keeps the old clients out. Finish the [recovery](recovery.md).";
+        ClientsHeld, "clients-held", While, "The old clients stay out until a snapshot file is restored. Finish the [recovery](recovery.md).";
     }
     "Datacenters" {
         DatacenterUnreachable, "datacenter-unreachable", While, "No server of a [linked datacenter](datacenters.md) answers. Open its server port, or correct `advertise_addr_wan`.";

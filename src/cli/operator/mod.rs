@@ -6,7 +6,6 @@ mod limits;
 mod list_peers;
 mod peers;
 mod recover;
-mod replace;
 mod usage;
 
 use super::{Failure, World};
@@ -47,7 +46,6 @@ pub(super) enum Raft {
     RemovePeer(peers::RemovePeer),
     TransferLeader(peers::TransferLeader),
     Recover(recover::Recover),
-    ReplaceCluster(replace::ReplaceCluster),
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -68,8 +66,7 @@ impl Operator {
             Self::Raft(Raft::ListPeers(list)) => list.run(world).await,
             Self::Raft(Raft::RemovePeer(remove)) => remove.run(world).await,
             Self::Raft(Raft::TransferLeader(transfer)) => transfer.run(world).await,
-            Self::Raft(Raft::Recover(recover)) => recover.run(world),
-            Self::Raft(Raft::ReplaceCluster(replace)) => replace.run(world).await,
+            Self::Raft(Raft::Recover(recover)) => recover.run(world).await,
             Self::Autopilot(Autopilot::GetConfig(get)) => get.run(world).await,
             Self::Autopilot(Autopilot::SetConfig(set)) => set.run(world).await,
             Self::Autopilot(Autopilot::State(state)) => state.run(world).await,

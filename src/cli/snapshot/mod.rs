@@ -75,25 +75,35 @@ impl Restore {
         }
         let compressed = fetch(given, datacenter.as_deref(), &self.keys, world).await?;
         params.extend(self.acls.then_some(("acls", "")));
-        // A duplicate shares the position in the file, and so shows how much was uploaded.
-        let file = compressed.get_ref().try_clone().ok();
-        let sent = client.stream("/v1/snapshot", &params, Some(compressed));
-        let answer = reporting(&mut world.out, sent, |time| progress(file.as_ref(), time)).await;
-        let mut answer = answer.map_err(Failure::context("Error restoring snapshot"))?;
-        let mut report = Vec::new();
-        // The restore has succeeded, even if the report is cut off.
-        while let Ok(Some(chunk)) = answer.next().await {
-            report.extend(chunk);
-        }
-        for line in String::from_utf8_lossy(&report).lines() {
-            world.out.line(line);
-        }
-        world.out.line("Restored snapshot");
-        if let Some(warning) = answer.warning() {
-            world.out.problem(warning);
-        }
-        Ok(())
+        upload(&client, &params, compressed, world).await
     }
+}
+
+/// Replaces the state of the cluster with a snapshot.
+pub(super) async fn upload(
+    client: &quorate_http::Client,
+    params: &[(&str, &str)],
+    compressed: BufReader<File>,
+    world: &mut World,
+) -> Result<(), Failure> {
+    // A duplicate shares the position in the file, and so shows how much was uploaded.
+    let file = compressed.get_ref().try_clone().ok();
+    let sent = client.stream("/v1/snapshot", params, Some(compressed));
+    let answer = reporting(&mut world.out, sent, |time| progress(file.as_ref(), time)).await;
+    let mut answer = answer.map_err(Failure::context("Error restoring snapshot"))?;
+    let mut report = Vec::new();
+    // The restore has succeeded, even if the report is cut off.
+    while let Ok(Some(chunk)) = answer.next().await {
+        report.extend(chunk);
+    }
+    for line in String::from_utf8_lossy(&report).lines() {
+        world.out.line(line);
+    }
+    world.out.line("Restored snapshot");
+    if let Some(warning) = answer.warning() {
+        world.out.problem(warning);
+    }
+    Ok(())
 }
 
 /// The agent's datacenter. A URL may have the backups of others too.
@@ -155,7 +165,7 @@ async fn fetch(
 }
 
 /// Opens a snapshot file, and checks that it can be read.
-fn open(path: &Path) -> Result<BufReader<File>, Failure> {
+pub(super) fn open(path: &Path) -> Result<BufReader<File>, Failure> {
     let opened = File::open(path).and_then(|file| {
         let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
         if file.fill_buf()?.starts_with(quorate_backup::bucket::MAGIC) {

@@ -168,7 +168,7 @@ pub(super) async fn download(
         return fetch(&bucket, only(&replaced, &location, datacenter)?, keys, out).await;
     }
     out.problem(format!(
-        "For the data from before `replace-cluster`, give its URL: {}",
+        "For the data from before the recovery, give its URL: {}",
         short_list(replaced.iter().map(|name| location.below(name)))
     ));
     Ok(file)

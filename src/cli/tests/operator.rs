@@ -75,9 +75,9 @@ that still reports founding-blocked
 }
 
 #[tokio::test]
-async fn recover_requires_data_dir_and_mode() {
+async fn recover_requires_a_digest_or_one_mode() {
     for (more, text) in [
-        (&[][..], "-data-dir is required"),
+        (&["-apply"][..], "needs the digest"),
         (&["-data-dir=/nowhere"][..], "--plan"),
         (&["-data-dir=/nowhere", "-plan", "-apply"], "--apply"),
     ] {

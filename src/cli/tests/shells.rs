@@ -6,11 +6,7 @@ use super::{Captured, done, run_alone, run_in};
 async fn completion_offers_commands_flags_and_values() {
     for (line, point, offered) in [
         ("consul mem", "", "members\n"),
-        (
-            "consul operator raft re",
-            "",
-            "recover\nremove-peer\nreplace-cluster\n",
-        ),
+        ("consul operator raft re", "", "recover\nremove-peer\n"),
         (
             "consul agent -server -bootstrap-e",
             "",

@@ -413,10 +413,10 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     .own_node()
     .vital(Always),
     local(
-        "/v1/operator/raft/replace-cluster",
-        PUT,
+        "/v1/operator/raft/recover",
+        &[Method::GET, Method::PUT],
         AGENT_WRITE,
-        &operator::replace_cluster,
+        &operator::recover,
     )
     .own_node()
     .vital(Always),

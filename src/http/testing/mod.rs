@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
 use quorate_api::audit::AgentChange;
-use quorate_api::backups::{self, Replaced, Replacement};
+use quorate_api::backups::{self, Choice, RecoveryReport};
 use quorate_api::fleet::FleetOverview;
 use quorate_api::node::{
     Abandoned, AutopilotReport, Chunks, Node, NodeError, Own, PeerName, Pending, RaftConfiguration,
@@ -445,10 +445,6 @@ impl Node for FakeNode {
         ready(Ok(backups::Report::default())).boxed()
     }
 
-    fn replace_from_backup(&self, _replacement: Replacement) -> Pending<'_, Option<Replaced>> {
-        ready(Ok(None)).boxed()
-    }
-
     fn stored_backups(&self) -> Pending<'_, Vec<backups::StoredBackup>> {
         ready(Err(NodeError::NoLeader)).boxed()
     }
@@ -461,7 +457,7 @@ impl Node for FakeNode {
         ready(Err(NodeError::NoLeader)).boxed()
     }
 
-    fn replace_cluster(&self, _old: ClusterId, _clients_follow: bool) -> Pending<'_, ()> {
+    fn recover(&self, _choice: Choice, _digest: Option<String>) -> Pending<'_, RecoveryReport> {
         ready(Err(NodeError::Invalid(
             "this agent is not a server".to_owned(),
         )))

@@ -2,9 +2,9 @@
 
 use axum::body::Body;
 use axum::http::Method;
-use quorate_api::backups::{Replaced, Replacement};
+use quorate_api::backups::{Choice, Purpose, Source};
 use quorate_api::node::PeerName;
-use quorate_base::acl::{Level, Resource};
+use quorate_base::acl::{Initiator, Level, Resource};
 
 use crate::json::agent::RaftConfigurationJson;
 use crate::json::operator::{AbandonedJson, SuccessJson};
@@ -59,37 +59,44 @@ pub(crate) async fn abandon_founding(context: Context, request: ApiRequest) -> H
     Reply::json(&request.params, &AbandonedJson::from(abandoned))
 }
 
-/// Names this server's cluster as the successor of the cluster in `?id`. With `?hold-clients`, the
-/// clients of that cluster do not follow yet.
-pub(crate) async fn replace_cluster(context: Context, request: ApiRequest) -> HandlerResult {
-    let old = request
-        .params
-        .non_empty("id")
-        .and_then(|id| id.parse().ok());
-    let old = old.ok_or_else(|| {
-        Refusal::bad(
-            "Must specify ?id with the lost cluster's ID, a UUID that `quorate info -why` shows",
-        )
-    })?;
-    let clients_follow = !request.params.has("hold-clients");
-    let backup = request.params.value("backup").map(str::parse).transpose();
-    let backup = backup.map_err(|why| Refusal::bad(format!("?backup {why}")))?;
-    let is_forced = request.params.has("force");
-    let replacement = Replacement {
-        old,
-        backup,
-        clients_follow,
-        is_forced,
+/// GET plans a recovery. PUT carries out the plan whose digest is in `?apply`.
+pub(crate) async fn recover(context: Context, request: ApiRequest) -> HandlerResult {
+    let params = &request.params;
+    let source = match params.value("from") {
+        None => Source::Newest,
+        Some("own") => Source::Own,
+        Some("file") => Source::File,
+        Some("empty") => Source::Empty,
+        Some(name) => {
+            let name = name.parse();
+            Source::Backup(name.map_err(|why| Refusal::bad(format!("?from {why}")))?)
+        }
     };
-    if let Some(replaced) = context.node.replace_from_backup(replacement).await? {
-        let body = match replaced {
-            Replaced::Restores(url) => serde_json::json!({"Success": true, "Backup": url}),
-            Replaced::Continues(text) => serde_json::json!({"Success": true, "Message": text}),
-        };
-        return Reply::json(&request.params, &body);
+    let purpose = match params.value("copy") {
+        None => None,
+        Some("drill") => Some(Purpose::Drill),
+        Some("move") => Some(Purpose::Move),
+        Some(_) => return Err(Refusal::bad("?copy must be drill or move")),
+    };
+    let cluster = params.value("cluster").map(str::parse).transpose();
+    let choice = Choice {
+        source,
+        cluster: cluster.map_err(|_malformed| Refusal::bad("?cluster is no cluster id"))?,
+        is_forced: params.has("force"),
+        purpose,
+    };
+    let mut digest = None;
+    if request.method == Method::PUT {
+        // Who can reach the socket could also rewrite the data directory.
+        if !matches!(context.reader.sender().initiator, Initiator::User(_)) {
+            return Err(Refusal::forbidden(
+                "a recovery is applied only through the server's socket; run the command there as \
+                 root, without -http-addr",
+            ));
+        }
+        digest = Some(params.value("apply").unwrap_or_default().to_owned());
     }
-    context.node.replace_cluster(old, clients_follow).await?;
-    Reply::json(&request.params, &SuccessJson { success: true })
+    Reply::json(params, &context.node.recover(choice, digest).await?)
 }
 
 /// GET lists the backups in this server's store, or with `?url` decrypts one. PUT adds one.

@@ -226,6 +226,12 @@ calls! {
     backup_view() -> quorate_api::backups::BackupView {
         Request::BackupView, Response::BackupView(view) => *view
     }
+    survivor() -> quorate_backup::recovery::Survivor {
+        Request::Survivor, Response::Survivor(found) => *found
+    }
+    survivor_step(to: RaftId, step: super::SurvivorStep) -> () {
+        Request::SurvivorStep(to, step), Response::Changed => ()
+    }
     check_store() -> () {
         Request::CheckStore, Response::Changed => ()
     }

@@ -155,6 +155,23 @@ pub enum Request {
     AdmitServers(Vec<NodeId>),
     /// Offers the keys of a `Query::Tree` in chunks like a snapshot, if they are many.
     StreamKeys(Read),
+    /// Asks a server for its data, so that a recovery can compare the survivors.
+    Survivor,
+    /// Tells the server with this raft id its part in a recovery.
+    SurvivorStep(RaftId, SurvivorStep),
+}
+
+/// What a recovery asks of a server whose cluster is lost or replaced (ADR 84).
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub enum SurvivorStep {
+    /// Send and accept no raft message, also after a restart.
+    Hold,
+    /// End the hold.
+    Release,
+    /// Restart as the only voter of a successor.
+    Continue,
+    /// Restart as a new server, and keep the data aside.
+    GiveUp,
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -378,6 +395,8 @@ pub enum Response {
     AdmittedServers(Vec<NodeId>),
     /// The response to `StreamKeys`; `None` if the keys are few enough for a `Select`.
     StreamedKeys(Option<Box<OfferedKeys>>),
+    /// The response to `Survivor`.
+    Survivor(Box<quorate_backup::recovery::Survivor>),
 }
 
 /// Keys that a server offers, with its address and the id for `SnapshotChunk`.

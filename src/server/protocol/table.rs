@@ -87,7 +87,9 @@ impl Request {
             | Self::Predecessors
             | Self::Time                  => (V0_8, Direct, Agent, None),
             Self::GossipKeys              => (V0_8, Direct, ServerOrEnrolled, None),
-            Self::AdmittedServers         => (V0_9, Direct, Server, None),
+            Self::AdmittedServers
+            | Self::Survivor
+            | Self::SurvivorStep(..)      => (V0_9, Direct, Server, None),
             Self::AdmitServers(_)         => (V0_9, Direct, Rule(Operator, Write), None),
             // It affects only the writes of the node that asks.
             Self::SyncEpoch               => (V0_8, Internal, Agent, None),

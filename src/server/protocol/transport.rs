@@ -48,7 +48,7 @@ impl Transport for RpcTransport {
                 has_committed,
             }) = *self.sender.borrow()
             else {
-                let reason = "this server has no cluster id yet".to_owned();
+                let reason = "this server has no cluster id yet, or a recovery holds it".to_owned();
                 return Err(TransportError::Unreachable(reason));
             };
             if let Err(too_old) = self.generations.check_version(to.rpc_addr) {

@@ -9,6 +9,7 @@ use quorate_api::NodeError;
 use quorate_api::fleet::NodeReport;
 use quorate_autojoin::bootstrap::{self, machines::Addresses};
 use quorate_base::acl::{ApiCaller, Authorizer};
+use quorate_base::types::RaftId;
 use quorate_state::Applied;
 use quorate_state::limits::Caller;
 
@@ -18,7 +19,7 @@ use super::local::{Local, addresses};
 use super::reads::{Admitted, Rejection};
 use super::voters;
 use crate::protocol::table::Class;
-use crate::protocol::{RaftMessage, Request, Response};
+use crate::protocol::{RaftMessage, Request, Response, SurvivorStep};
 
 /// Another agent's connection to the server port. The agent implements it, because these handlers need
 /// to know who has connected, and the parts of the agent that lie above this crate.
@@ -29,6 +30,8 @@ pub trait Connection: Sync {
     fn bootstrap<'a>(&'a self, message: &'a bootstrap::Message) -> BoxFuture<'a, Response>;
     fn own_addresses<'a>(&'a self, asked: &'a Addresses) -> BoxFuture<'a, Response>;
     fn check_store(&self) -> BoxFuture<'_, Response>;
+    fn survivor(&self) -> BoxFuture<'_, Response>;
+    fn survivor_step(&self, to: RaftId, step: SurvivorStep) -> BoxFuture<'_, Response>;
     fn take_report<'a>(&'a self, report: &'a NodeReport) -> BoxFuture<'a, Response>;
     fn why(&self, caller: &ApiCaller) -> Response;
     fn predecessors(&self) -> Response;
@@ -185,6 +188,10 @@ impl Local {
             Request::Founding(message) => on(connection, |from| from.bootstrap(message)).await,
             Request::OwnAddresses(asked) => on(connection, |from| from.own_addresses(asked)).await,
             Request::CheckStore => on(connection, Connection::check_store).await,
+            Request::Survivor => on(connection, Connection::survivor).await,
+            Request::SurvivorStep(to, step) => {
+                on(connection, |from| from.survivor_step(*to, *step)).await
+            }
             Request::Report(report) => on(connection, |from| from.take_report(report)).await,
             Request::Stopping(server) => {
                 on(connection, |from| {

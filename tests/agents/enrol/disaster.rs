@@ -276,25 +276,12 @@ async fn group_of_new_servers_that_is_lost_too_does_not_block_the_next() {
 #[ignore = "waits for longer than a restore would take"]
 async fn nothing_is_restored_while_the_old_machines_are_stopped_or_cut_off() {
     let mut region = Region::start().await;
-    let own = format!("/v1/agent/why?token={}", region.token);
-    let why = region.servers[0].get(&own).await.1;
-    let old: String = why
-        .split_once("in cluster ")
-        .unwrap()
-        .1
-        .chars()
-        .take(36)
-        .collect();
     region.lose_servers("stopped").await;
     // To the new servers, a machine that is cut off runs and does not answer.
     "running".clone_into(&mut region.instances[0].state);
     region.launch([4, 5, 6]).await;
     region.waits("these machines still exist").await;
-    let replace = format!(
-        "/v1/operator/raft/replace-cluster?id={old}&token={}",
-        region.token
-    );
-    let (_, refusal) = region.servers[0].put(&replace, "").await;
+    let refusal = region.world.run_recover(4, "").await.stderr;
     assert!(refusal.contains("Add -force only if"), "{refusal}");
     says(&region.clients[0], "no-leader", "are in no cluster yet").await;
 }

@@ -275,7 +275,6 @@ async fn enrolled_clients_follow_a_successor_that_has_no_backup() {
     let (platform, token) = (fleet.admitted(4).await, fleet.admitted_by_token(5).await);
     let old = fleet.cluster_id().await;
     fleet.lose_servers(&[&platform, &token]).await;
-    let mut recovery = String::new();
     for (n, server) in (1..).zip(&mut fleet.cluster.servers) {
         server.restart();
         says(server, "joining", "").await;
@@ -285,12 +284,8 @@ async fn enrolled_clients_follow_a_successor_that_has_no_backup() {
             .path(&format!("data-{n}/agent-recovery-token"));
         let own = std::fs::read_to_string(file).unwrap();
         reports(server, &own, &["cluster-gone", &old]).await;
-        if n == 1 {
-            recovery = format!("-token={own}");
-        }
     }
-    let replace = ["operator", "raft", "replace-cluster", &recovery, &old];
-    fleet.cluster.run(&replace).await;
+    fleet.cluster.world.recover(1, "-empty").await;
     token.logged("needs a new proof").await;
     fleet.give_token(5).await;
     for client in [&platform, &token] {
@@ -316,15 +311,10 @@ async fn enrolled_clients_follow_a_successor_that_restores_an_older_backup() {
         cluster.servers[0].try_get("/v1/agent/why").await
     })
     .await;
-    let recovery = cluster.world.path("data-1/agent-recovery-token");
-    let recovery = format!("-token-file={}", recovery.display());
-    let replace = ["operator", "raft", "replace-cluster"];
-    let hold = [&*recovery, "-hold-clients", &old];
-    cluster.run(&[replace, hold].concat()).await;
+    cluster.world.hold_clients(1, &old).await;
     // A scaling group launches a machine before the restore, which gives the cluster a node CA.
     let newcomer = fleet.admitted(4).await;
     cluster.run(&["snapshot", "restore", backup]).await;
-    cluster.run(&[&replace[..], &[&*old]].concat()).await;
     for client in [&early, &late] {
         client.logged("following the successor").await;
     }

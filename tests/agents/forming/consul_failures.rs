@@ -46,7 +46,7 @@ async fn no_bootstrap_from_partial_member_list() {
         // At first a hanging server still counts as present.
         "2 of 3 voters are missing: n1 (",
         "), n2 (",
-        "`quorate operator raft recover --plan`",
+        "`quorate operator raft recover`",
     ] {
         assert!(line.contains(told), "{line}");
     }

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::{Agent, Cluster, SOON, World, eventually, quorate, vote};
+use crate::support::{Agent, Cluster, SOON, World, eventually, vote};
 
 /// Runs a shell command in the folder that has the data directories.
 fn shell(world: &World, command: &str) {
@@ -104,13 +104,13 @@ async fn servers_that_all_lost_their_data_wait_for_the_operator() {
         shell(&world, &each);
         servers.iter_mut().for_each(Agent::restart);
     };
-    let command = format!("replace-cluster {}", cluster.id);
+    let command = "operator raft recover";
     // It remembers the servers under their former node ids.
     let client = world.agent(4, &[&world.list([1])[0]]);
     client.sees(4).await;
     change_all(&mut servers, "rm node-id").await;
     for server in &servers {
-        says(server, &command).await;
+        says(server, command).await;
     }
     change_all(&mut servers, "mv raft raft.new && mv former-*/* .").await;
     cluster.holds(&servers[0]).await;
@@ -123,10 +123,8 @@ async fn servers_that_all_lost_their_data_wait_for_the_operator() {
     drop(client);
 
     change_all(&mut servers, "rm -r raft").await;
-    says(&servers[0], &command).await;
-    let addr = format!("-http-addr={}:8500", servers[0].addr());
-    let words = ["operator", "raft", "replace-cluster", &addr, &cluster.id];
-    assert_eq!(quorate(&words, None).await.code, Some(0));
+    says(&servers[0], command).await;
+    assert!(world.recover(1, "-empty").await.contains(&cluster.id));
     servers[0].write("after", "1").await;
 }
 

@@ -238,9 +238,7 @@ async fn interrupted_recovery_is_resumed() {
         server.led().await;
         has_data(&server).await;
         voted_by(&server, &["n1"]).await;
-        let finished = server
-            .log_text()
-            .contains("finishing an interrupted recovery");
+        let finished = server.log_text().contains("finishing a recovery");
         assert_eq!(finished, done % 2 == 1 && !is_over, "{done}");
         server.kill().await;
         std::fs::remove_dir_all(&whole).unwrap();
@@ -308,9 +306,9 @@ async fn recovery_waits_for_the_end_of_the_majority_and_goes_on_above_its_indexe
 #[tokio::test]
 async fn recovery_reports_missing_prerequisites() {
     let world = World::new();
-    let said = quorate(&["operator", "raft", "recover", "--plan"], None).await;
+    let said = quorate(&["operator", "raft", "recover", "--apply"], None).await;
     assert_eq!(said.code, Some(1));
-    assert!(said.stderr.contains("-data-dir"), "{said:?}");
+    assert!(said.stderr.contains("needs the digest"), "{said:?}");
     let nowhere = world.path("nowhere");
     let dir = format!("-data-dir={}", nowhere.display());
     for flags in [&[][..], &["-plan", "-apply"]] {

@@ -11,6 +11,7 @@ mod peers_json;
 pub(crate) mod replacement;
 mod reset;
 mod reverted;
+mod running;
 mod slow_disks;
 mod snapshots;
 mod storage;

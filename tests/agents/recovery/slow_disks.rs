@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::support::{
-    Agent, FaultyDisk, STEADY, World, eventually, leader_and_others, quorate, ready, vote,
+    Agent, FaultyDisk, STEADY, World, eventually, leader_and_others, ready, vote,
 };
 
 const HEALTH: &str = "/v1/operator/autopilot/health";
@@ -145,8 +145,7 @@ async fn server_waiting_to_restart(world: &World, disk: &FaultyDisk) -> Agent {
 
     // A server without a cluster restarts itself after this command.
     let old = "0f0e0d0c-0b0a-4908-8706-050403020100";
-    let words = ["operator", "raft", "replace-cluster", old];
-    assert_eq!(quorate(&words, Some(server.url(""))).await.code, Some(0));
+    world.recover(1, &format!("-empty -cluster={old}")).await;
     server.logged("still in use").await;
     server
 }

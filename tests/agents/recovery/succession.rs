@@ -1,4 +1,4 @@
-//! Follows the manual's page on recovery, command by command, with three servers and five clients.
+//! Follows the manual's page on recovery with three servers and five clients.
 
 use std::time::Duration;
 
@@ -10,17 +10,16 @@ const PAGE: &str = include_str!("../../../docs/recovery.md");
 /// Longer than a client takes to follow: a look for a successor, and two for its own leader.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(7);
 
-/// A cluster with data, and the commands of one section of the page.
+/// A cluster with data.
 struct Drill {
     world: World,
     servers: Vec<Agent>,
     clients: Vec<Agent>,
     old: String,
-    commands: std::vec::IntoIter<&'static str>,
 }
 
 impl Drill {
-    async fn new(heading: &str) -> Self {
+    async fn new() -> Self {
         let world = World::new();
         let servers = three_with_data(&world).await;
         let list = world.list(1..=3);
@@ -31,23 +30,17 @@ impl Drill {
             let registered = client.put("/v1/agent/service/register", r#"{"Name":"web"}"#);
             assert_eq!(registered.await.0, 200);
         }
-        let (_, section) = PAGE.split_once(&format!("\n## {heading}\n")).unwrap();
-        let lines = section.split("\n## ").next().unwrap().lines();
-        let lines = lines.map(|line| line.trim_start_matches("sudo "));
-        let commands = lines.filter_map(|line| line.strip_prefix("quorate ")?.split('#').next());
         Self {
             old: servers[0].cluster_id().await,
             world,
             servers,
             clients,
-            commands: commands.collect::<Vec<_>>().into_iter(),
         }
     }
 
     /// Runs a command on the first server, checks its exit code, and returns its output.
     async fn run(&self, command: &str, code: i32) -> String {
         let command = command
-            .replace("OLD_ID", &self.old)
             .replace("/opt/consul", data(&self.world, 1).to_str().unwrap())
             .replace(
                 "backup.snap",
@@ -59,9 +52,9 @@ impl Drill {
         output.stdout + &output.stderr
     }
 
-    /// Runs the next command of the page.
-    async fn next(&mut self, code: i32) -> String {
-        let command = self.commands.next().unwrap();
+    /// Runs a command that the page shows.
+    async fn follow(&self, command: &str, code: i32) -> String {
+        assert!(PAGE.contains(&format!("quorate {command}\n")), "{command}");
         self.run(command, code).await
     }
 
@@ -78,17 +71,17 @@ impl Drill {
             server.restart();
             says(server, "Cause", "cluster-gone").await;
         }
-        let why = self.next(2).await;
-        let command = format!("replace-cluster {}", self.old);
+        let why = self.run("info -why", 2).await;
         assert!(
-            why.contains(&command) && why.contains("belong to it: n"),
+            why.contains("operator raft recover`") && why.contains("belong to it: n"),
             "{why}"
         );
+        let unclear = self.follow("operator raft recover", 1).await;
+        assert!(unclear.contains("-from=FILE"), "{unclear}");
     }
 
-    /// Checks that no command is left, and that every client serves with its service.
-    async fn ends_with_all_clients(mut self) {
-        assert_eq!(self.commands.next(), None);
+    /// Checks that every client serves with its service.
+    async fn ends_with_all_clients(self) {
         says(&self.servers[0], "Code", "ready").await;
         let new = self.servers[0].cluster_id().await;
         assert_ne!(new, self.old);
@@ -123,27 +116,43 @@ async fn stays(client: &Agent, cluster: &str) {
     .await;
 }
 
-#[tokio::test]
-#[ignore = "takes over ten seconds: just long"]
-async fn clients_and_waiting_servers_follow_a_recovery_from_lost_quorum() {
-    let mut drill = Drill::new("Most servers are lost").await;
+/// Loses two servers, whose replacements arrive early and wait to be added to the old cluster.
+async fn lost_quorum() -> Drill {
+    let mut drill = Drill::new().await;
     // The survivor still has its lease when the first replacement arrives.
     make_leader(&drill.servers[0]).await;
     for n in [2, 3] {
         drill.servers[usize::from(n) - 1].kill().await;
         drill.world.wipe(n);
     }
-    // Their replacements arrive early, and wait to be added to the old cluster.
     for server in &mut drill.servers[1..] {
         server.restart();
         says(server, "Code", "joining").await;
     }
-    let refused = drill.run("operator raft replace-cluster OLD_ID", 1).await;
-    assert!(refused.contains("raft recover"), "{refused}");
+    drill
+}
+
+#[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
+async fn clients_and_waiting_servers_follow_a_recovery_from_lost_quorum() {
+    let drill = lost_quorum().await;
+    let refused = drill.world.run_recover(2, "-empty").await;
+    assert!(refused.stderr.contains("still run: n1"), "{refused:?}");
+    drill.world.recover(1, "").await;
+    drill.servers[0].led().await;
+    has_data(&drill.servers[0]).await;
+    drill.ends_with_all_clients().await;
+}
+
+#[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
+async fn clients_and_waiting_servers_follow_the_recovery_of_a_stopped_server() {
+    let mut drill = lost_quorum().await;
     drill.servers[0].kill().await;
-    drill.next(0).await;
-    let apply = drill.commands.next().unwrap();
-    assert!(drill.run(apply, 1).await.contains("add -force"));
+    let command = "operator raft recover -data-dir=/opt/consul";
+    drill.follow(&format!("{command} --plan"), 0).await;
+    let apply = format!("{command} --apply");
+    assert!(drill.follow(&apply, 1).await.contains("add -force"));
     drill.run(&format!("{apply} -force"), 0).await;
     drill.servers[0].restart();
     drill.servers[0].led().await;
@@ -153,28 +162,39 @@ async fn clients_and_waiting_servers_follow_a_recovery_from_lost_quorum() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn clients_follow_once_the_backup_is_restored() {
-    let mut drill = Drill::new("All servers are lost, and there is a backup").await;
+async fn clients_follow_a_restored_file() {
+    let mut drill = Drill::new().await;
     drill.run("snapshot save backup.snap", 0).await;
     drill.lose_all().await;
-    drill.next(0).await;
+    let from = format!("-from={}", drill.world.path("backup.snap").display());
+    let output = drill.world.recover(1, &from).await;
+    assert!(output.contains("Restored snapshot"), "{output}");
+    has_data(&drill.servers[0]).await;
+    drill.ends_with_all_clients().await;
+}
+
+#[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
+async fn clients_wait_until_an_interrupted_restore_is_repeated() {
+    let mut drill = Drill::new().await;
+    drill.run("snapshot save backup.snap", 0).await;
+    drill.lose_all().await;
+    drill.world.hold_clients(1, &drill.old).await;
     for server in &drill.servers {
         says(server, "Code", "ready").await;
     }
-    drill.next(0).await;
     stays(&drill.clients[0], &drill.old).await;
-    drill.next(0).await;
+    drill.run("snapshot restore backup.snap", 0).await;
     has_data(&drill.servers[0]).await;
-    drill.next(0).await;
     drill.ends_with_all_clients().await;
 }
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
 async fn clients_follow_an_empty_cluster_with_their_services() {
-    let mut drill = Drill::new("All servers are lost, and there is no backup").await;
+    let mut drill = Drill::new().await;
     drill.lose_all().await;
-    drill.next(0).await;
+    drill.world.recover(1, "-empty").await;
     drill.ends_with_all_clients().await;
 }
 
@@ -199,23 +219,22 @@ async fn replacement_is_acknowledged_once_it_outlasts_the_server() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
     let old = "11111111-2222-4333-8444-555555555555";
-    let path = format!("/v1/operator/raft/replace-cluster?id={old}");
-    assert_eq!(servers[0].put(&path, "").await.0, 200);
+    world.recover(1, &format!("-cluster={old}")).await;
     servers[0].kill().await;
     for server in &servers[1..] {
         server.logged(old).await;
     }
 }
 
-/// Names the server's cluster as the successor of the client's, and makes the two agents meet.
-async fn invite(server: &Agent, client: &Agent) -> String {
+/// Names the cluster of server 2 as the successor of that of client 3, and makes the two agents meet.
+async fn invite(world: &World, server: &Agent, client: &Agent) -> String {
     for agent in [server, client] {
         says(agent, "Code", "ready").await;
     }
     let old = client.cluster_id().await;
-    let path = format!("/v1/operator/raft/replace-cluster?id={old}");
-    assert_eq!(client.put(&path, "").await.0, 400);
-    assert_eq!(server.put(&path, "").await.0, 200);
+    let refused = world.run_recover(3, "").await;
+    assert!(refused.stderr.contains("is a client"), "{refused:?}");
+    world.recover(2, &format!("-empty -cluster={old}")).await;
     let join = format!("/v1/agent/join/{}", client.addr());
     assert_eq!(server.put(&join, "").await.0, 500);
     old
@@ -229,7 +248,7 @@ async fn client_follows_successor_only_after_losing_its_leader() {
     let second = world.agent(2, &["-server", "-bootstrap"]);
     first.led().await;
     let client = world.agent(3, &[&format!("-join={}", first.addr())]);
-    let old = invite(&second, &client).await;
+    let old = invite(&world, &second, &client).await;
     stays(&client, &old).await;
     client.logged("follows once its own has no leader").await;
     assert_eq!(second.members(1).await, ["n2"]);
@@ -248,7 +267,7 @@ async fn client_refuses_a_successor_without_a_server_certificate() {
     let mut first = world.agent(1, &["-server", "-bootstrap", &tls(1, "server")]);
     let second = world.agent(2, &["-server", "-bootstrap", &tls(2, "client")]);
     let client = world.agent(3, &[&world.list([1])[0], &tls(3, "client")]);
-    let old = invite(&second, &client).await;
+    let old = invite(&world, &second, &client).await;
     first.kill().await;
     client.logged("outgoing TLS failed").await;
     stays(&client, &old).await;

@@ -233,11 +233,7 @@ async fn server_without_a_cluster_is_not_taken_for_a_closed_port() {
     let world = World::new();
     let one = server(&world, 1, "dc1", &[&join_wan(&world, 2)]);
     let _two = world.agent(2, &["-server", "-bootstrap-expect=3", "-datacenter=dc2"]);
-    warns(
-        &one,
-        &["datacenter-unreachable", "or for `replace-cluster`"],
-    )
-    .await;
+    warns(&one, &["datacenter-unreachable", "or for a recovery"]).await;
     let (_, why) = one.get("/v1/agent/why").await;
     assert!(!why.contains("force-leave"), "{why}");
 }
@@ -258,8 +254,7 @@ async fn successor_that_has_already_formed_is_linked_only_when_all_its_servers_h
         ready(other).await;
     }
     warns(&near, &["datacenter-conflict"]).await;
-    let hold = ["operator", "raft", "replace-cluster", "-hold-clients", old];
-    assert_eq!(run(&first, &hold).await, "");
+    world.hold_clients(3, old).await;
     eventually("the successor is linked", || async {
         let (status, text) = near.get("/v1/kv/a?dc=dc2").await;
         assert_eq!(status, 500, "{text}");

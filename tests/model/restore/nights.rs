@@ -36,7 +36,7 @@ enum Operator {
     Absent,
     /// Orders a drill.
     Drills,
-    /// Runs `replace-cluster` for the client's cluster.
+    /// Overrules the client with `raft recover -force`.
     Overrules,
 }
 

@@ -345,7 +345,7 @@ impl World {
         self.newest = Backup::at(name, own);
     }
 
-    /// An operator runs `replace-cluster -force` on a group that waits.
+    /// An operator runs `raft recover -force` on a group that waits.
     fn order(&mut self, at: usize) {
         let manifest = self.manifest();
         let order = order_for(&self.groups[at].server, &manifest);

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use quorate_api::backups::Source;
 use quorate_base::types::ClusterId;
 use rand::RngExt as _;
 
@@ -249,13 +250,10 @@ impl Run {
     /// No cloud can be asked about servers that the list lacks, so the manual wants one command.
     fn replace_by_hand(&self) {
         let server = &self.world.computers[self.world.server_numbers('y')[0]];
-        let (agent, old) = (server.agent().unwrap(), self.old.unwrap());
-        let token = self.security.as_ref().map(|it| it.management_token());
+        let agent = server.agent().unwrap();
         server.spawn(async move {
-            let request = format!("PUT /v1/operator/raft/replace-cluster?id={old}");
-            let answer = agent.send(&token.unwrap_or_default(), &request, "").await;
-            if answer.status != 200 {
-                story::fail(&format!("replace-cluster: {answer}"));
+            if let Err(error) = agent.recover(Source::Newest, None).await {
+                story::fail(&format!("raft recover: {error}"));
             }
         });
     }

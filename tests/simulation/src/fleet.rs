@@ -9,11 +9,11 @@ use std::ops::Range;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use quorate_api::backups::Source;
 use quorate_base::types::{ClusterId, WarningCode};
 
 use crate::cloud;
 use crate::computer::{Computer, Role};
-use crate::process::Running;
 use crate::story;
 use crate::workload::Load;
 use crate::world::World;
@@ -189,9 +189,9 @@ fn name_successor(world: &mut World, old: ClusterId) -> Range<usize> {
     world.run_until(world.now + 5_000);
     let server = &world.computers[new.start];
     match server.agent() {
-        Some(Running { node, .. }) => server.spawn(async move {
-            if let Err(error) = node.replace_cluster(old, true).await {
-                story::fail(&format!("replace-cluster: {error}"));
+        Some(agent) => server.spawn(async move {
+            if let Err(error) = agent.recover(Source::Empty, Some(old)).await {
+                story::fail(&format!("raft recover: {error}"));
             }
         }),
         None => story::fail("a new server does not run"),

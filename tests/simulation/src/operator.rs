@@ -101,11 +101,9 @@ pub trait Run: Sized {
         loop {
             let token = self.security(family).map(|it| it.management_token());
             let response = self.send(family, &token.unwrap_or_default(), request, body.clone())?;
-            // A client that has not noticed the loss of the servers may tell new ones that they live.
-            let is_early = response.status == 400 && response.contains("still has servers");
             if matches!(response.status, 200 | 404) {
                 return Some(response);
-            } else if response.status < 500 && !is_early || self.world().now >= until {
+            } else if response.status < 500 || self.world().now >= until {
                 self.world().explain(&format!("{request} gave {response}"));
                 return None;
             }

@@ -13,7 +13,8 @@ use hickory_proto::rr::{Name, RecordType};
 use http::Request;
 use quorate_agent::Api;
 use quorate_agent::{Agent, End, Internals, pick_address};
-use quorate_base::types::{NodeId, RaftId, SessionId};
+use quorate_api::backups::{Choice, Source};
+use quorate_base::types::{ClusterId, NodeId, RaftId, SessionId};
 use quorate_config::Config;
 use quorate_directory::Directory;
 use quorate_http::Node;
@@ -65,6 +66,24 @@ pub struct Running {
     /// Its raft id, if it is a server.
     pub raft_id: Option<RaftId>,
     api: Api,
+}
+
+impl Running {
+    /// Asks for the plan of `operator raft recover`, and applies it.
+    pub async fn recover(&self, source: Source, cluster: Option<ClusterId>) -> Result<(), String> {
+        let choice = Choice {
+            source,
+            cluster,
+            ..Choice::default()
+        };
+        let planned = self.node.recover(choice, None).await;
+        let plan = planned.map_err(|error| error.to_string())?;
+        if plan.digest.is_none() {
+            return Err(format!("{plan:?}"));
+        }
+        let applied = self.node.recover(choice, plan.digest).await;
+        applied.map(drop).map_err(|error| error.to_string())
+    }
 }
 
 /// A response of the HTTP API.

@@ -5,6 +5,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use quorate_api::backups::Source;
 use quorate_base::types::ClusterId;
 use rand::RngExt as _;
 
@@ -108,7 +109,7 @@ fn long_time_off(world: &mut World) {
 fn beside_a_live_cluster(world: &mut World, old: ClusterId) {
     NEW.for_each(|at| world.start(at));
     until(world, "the new cluster serves", |it| are_ready(it, NEW));
-    replace(world, old, true);
+    replace(world, old, Source::Empty);
     introduce(world);
     stay(world, 0..CLIENTS.end, old);
     let survivor = world.rng.random_range(OLD);
@@ -137,22 +138,22 @@ fn after_a_total_loss(world: &mut World, old: ClusterId) {
         story::fail("I3: a cluster was bootstrapped before the old one was given up");
     }
     world.update_views();
-    replace(world, old, false);
+    replace(world, old, Source::File);
     until(world, "the new cluster serves", |it| are_ready(it, NEW));
     introduce(world);
     stay(world, CLIENTS, old);
-    replace(world, old, true);
+    replace(world, old, Source::Empty);
 }
 
 /// The operator's command, on any new server.
-fn replace(world: &mut World, old: ClusterId, clients_follow: bool) {
+fn replace(world: &mut World, old: ClusterId, source: Source) {
     let server = &world.computers[world.rng.random_range(NEW)];
-    let Some(Running { node, .. }) = server.agent() else {
+    let Some(agent) = server.agent() else {
         return story::fail("a new server does not run");
     };
     server.spawn(async move {
-        if let Err(error) = node.replace_cluster(old, clients_follow).await {
-            story::fail(&format!("replace-cluster: {error}"));
+        if let Err(error) = agent.recover(source, Some(old)).await {
+            story::fail(&format!("raft recover: {error}"));
         }
     });
 }

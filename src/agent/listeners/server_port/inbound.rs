@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, ready};
 use quorate_api::fleet::NodeReport;
 use quorate_api::{ApiCaller, NodeError};
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::bootstrap::{Message, Offer, SenderCluster};
 use quorate_autojoin::peers::Table;
 use quorate_autojoin::why::Readiness;
-use quorate_base::types::chain;
-use quorate_server::protocol::{RaftAnswer, RaftMessage, Response};
+use quorate_base::types::{RaftId, chain};
+use quorate_server::protocol::{RaftAnswer, RaftMessage, Response, SurvivorStep};
 use quorate_server::rpc::{Caller, Certified};
 use quorate_server::serve::dispatch::Connection;
 
@@ -88,6 +88,27 @@ impl Connection for Inbound {
             checked.map_or_else(|error| failed(error.to_string()), |()| Response::Changed)
         }
         .boxed()
+    }
+
+    fn survivor(&self) -> BoxFuture<'_, Response> {
+        async {
+            match self.port.components.describe_data().await {
+                Some(found) => Response::Survivor(Box::new(found)),
+                None => failed("this server has no cluster"),
+            }
+        }
+        .boxed()
+    }
+
+    fn survivor_step(&self, to: RaftId, step: SurvivorStep) -> BoxFuture<'_, Response> {
+        // The server port also admits agents without a cluster.
+        if self.caller.cluster != self.port.components.membership.cluster() {
+            return ready(failed("only a server of this cluster may recover it")).boxed();
+        }
+        let taken = self.port.components.take_survivor_step(to, step);
+        taken
+            .map(|taken| taken.map_or_else(Response::Failed, |()| Response::Changed))
+            .boxed()
     }
 
     /// A node speaks only for itself. A report that a server has passed on travels no further.

@@ -137,9 +137,13 @@ impl Datacenters {
         judged.map_err(|why| Response::NotLinked(format!("it refuses {name}: {why}")))?;
         // Other datacenters must not see an empty cluster either, or write what the restore would undo.
         let held = self.inputs.membership.predecessors().held();
-        held.map_or(Ok(()), |old| Err(Response::Failed(NodeError::Failed(format!(
-"datacenter {} is being recovered, and holds its clients back until `quorate operator raft \
-                 replace-cluster {old}` is run there", self.own)))))
+        held.map_or(Ok(()), |_| {
+            let own = &self.own;
+            let why = format!(
+                "datacenter {own} is being recovered, and serves once its data is restored"
+            );
+            Err(Response::Failed(NodeError::Failed(why)))
+        })
     }
 
     /// Answers another server. `is_proven` is as for [`Self::admit_request`].

@@ -54,7 +54,7 @@ const WARNINGS: [(ExchangeFailureKind, WarningCode, &str); 4] = [
         ExchangeFailureKind::Waiting,
         WarningCode::DatacenterUnreachable,
         "Run `quorate info -why` on the server that is in no cluster yet: it waits for other \
-         servers, or for `replace-cluster`. The link then comes up by itself.",
+         servers, or for a recovery. The link then comes up by itself.",
     ),
     (
         ExchangeFailureKind::Refused,

@@ -87,7 +87,7 @@ impl<'a> Forecast<'a> {
                         "{NEEDS_OPERATOR}, because they must know that these servers are gone, and {why}"
                     ),
                     "Let the servers ask their cloud; `quorate preflight` tries that. Where no cloud can \
-                     be asked, a restore needs `quorate operator raft replace-cluster`.",
+                     be asked, a restore needs `quorate operator raft recover`.",
                 )),
             };
             *lock(&backups.forecast) = warning;

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use quorate_autojoin::bootstrap::{self, Admission, LedgerState, SenderCluster};
 use quorate_base::types::chain;
+use tokio::sync::MutexGuard;
 
-use super::BootstrapDriver;
+use super::{BootstrapDriver, LedgerStore};
 use crate::membership::conflicts;
 
 impl BootstrapDriver {
@@ -34,6 +35,12 @@ impl BootstrapDriver {
             .inspect(message)
             .map_err(|error| error.to_string())?;
         let ledger_store = Arc::clone(&self.ledger_store).lock_owned().await;
+        if self.is_held() {
+            return Err(
+                "a recovery holds this server; run `quorate operator raft recover` there"
+                    .to_owned(),
+            );
+        }
         let has_no_cluster = *ledger_store.ledger().seat() == LedgerState::Blank;
         if has_no_cluster && let Some(why) = self.obstacle() {
             return Err(why);
@@ -58,6 +65,16 @@ impl BootstrapDriver {
                 .map_err(|error| chain(&error)),
             Admission::Shut(why) => Err(why.to_string()),
         }
+    }
+
+    /// Whether a recovery keeps this member out of raft.
+    pub(crate) fn is_held(&self) -> bool {
+        let is_member = self.written.borrow().cluster().is_some();
+        is_member && self.sender.borrow().is_none()
+    }
+
+    pub(crate) async fn lock_ledger(&self) -> MutexGuard<'_, LedgerStore> {
+        self.ledger_store.lock().await
     }
 
     /// Returns the reason why this server must not join a cluster yet, if there is one. Either some

@@ -4,7 +4,7 @@
 use quorate_autojoin::bootstrap::{Ledger, LedgerState, SenderCluster};
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::SyncTimes;
-use quorate_base::types::chain;
+use quorate_base::types::{ClusterId, chain};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -17,11 +17,16 @@ pub(crate) const RECORD: &str = "founding";
 /// cluster member starts with an empty log and no marker, its log was lost.
 pub(crate) const EMPTY_LOG_MARKER: &str = "raft-unspoken";
 
+/// Name of the record of the cluster whose raft messages this server neither sends nor accepts, because
+/// a recovery is choosing among its survivors (ADR 84).
+const HELD: &str = "survivor-held";
+
 /// The bootstrap record ([`Ledger`]), kept in sync with its file.
 #[derive(Debug)]
 pub(crate) struct LedgerStore {
     dir: DataDir,
     ledger: Ledger,
+    is_held: bool,
     /// The time at which this server proposed or accepted the current bootstrap attempt. After a
     /// restart, this is the start time of the process.
     bound_since: Instant,
@@ -42,11 +47,17 @@ impl LedgerStore {
     /// If the record is damaged, or cannot be written.
     pub(crate) async fn open(dir: DataDir) -> Result<Self, DataDirError> {
         let ledger: Ledger = dir.load(RECORD)?.unwrap_or_default();
-        let sender = watch::Sender::new(sender(&ledger));
+        let held: Option<ClusterId> = dir.load(HELD)?;
+        let is_held = held.is_some() && held == ledger.cluster();
+        if held.is_some() && !is_held {
+            dir.work(|dir| dir.remove(HELD)).await?;
+        }
+        let sender = watch::Sender::new(sender(&ledger).filter(|_| !is_held));
         let mut ledger_store = Self {
             dir,
             written: watch::Sender::new(ledger.clone()),
             ledger,
+            is_held,
             bound_since: Instant::now(),
             sender,
             failure: watch::Sender::new(None),
@@ -148,8 +159,24 @@ impl LedgerStore {
         }
         self.written.send_replace(next.clone());
         self.ledger = next;
-        self.sender.send_replace(sender(&self.ledger));
+        self.publish_sender();
         Ok(())
+    }
+
+    /// Takes this member out of raft, also after a restart, or with `false` lets it take part again.
+    pub(crate) async fn set_held(&mut self, is_held: bool) -> Result<(), DataDirError> {
+        match self.ledger.cluster().filter(|_| is_held) {
+            Some(cluster) => self.store(HELD, cluster).await?,
+            None => self.dir.work(|dir| dir.remove(HELD)).await?,
+        }
+        self.is_held = is_held;
+        self.publish_sender();
+        Ok(())
+    }
+
+    fn publish_sender(&self) {
+        let sender = sender(&self.ledger).filter(|_| !self.is_held);
+        self.sender.send_replace(sender);
     }
 }
 

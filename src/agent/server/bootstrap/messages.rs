@@ -85,7 +85,7 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Readiness {
     if is_only_on_disk {
         line = format!(
             "{line}; none of its servers is known now, only this data directory refers to it; if \
-             all have lost their data, run `quorate operator raft replace-cluster {cluster}`"
+             all have lost their data, run `quorate operator raft recover`"
         );
     }
     if !missing.is_empty() {

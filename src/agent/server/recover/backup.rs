@@ -15,9 +15,8 @@ const RAFT: &str = "raft";
 /// Extension of the agent's state files. They are small, so all of them are copied.
 const RECORD: &str = "record";
 
-/// Files to leave out of the backup. Each of them triggers a recovery, so restoring them would
-/// start the recovery again.
-const LEFT_OUT: [&str; 2] = ["recovery.record", "peers.json"];
+/// Files to leave out of the backup. Restoring them would start the recovery again.
+const LEFT_OUT: [&str; 3] = ["recovery.record", "survivor-held.record", "peers.json"];
 
 /// Copies the raft directory and the `.record` files to the subdirectory `name`, unless that
 /// already exists. The backup gets its final name only when it is complete and synced.

@@ -16,6 +16,7 @@ mod steps;
 pub use crate::error::interrupted::{BrokenOff, Left};
 pub use crate::error::recover::RecoverError;
 pub use steps::{Done, Recovery, Step};
+pub(crate) use steps::{Intent, is_begun};
 
 use std::path::{Path, PathBuf};
 
@@ -27,6 +28,9 @@ use quorate_base::types::{ClusterId, RaftId};
 use quorate_raft::offline::{self, Stored, StoredPeer};
 
 use super::bootstrap;
+
+/// Name of the record of a succession that this server has to finish after a restart.
+pub(crate) const SUCCESSION: &str = "succession";
 
 /// What a stopped server has on disk, and what a recovery would do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,7 +78,7 @@ pub fn plan(dir: &Path) -> Result<Plan, RecoverError> {
     let own = found.own()?;
     Ok(Plan {
         dir: dir.to_owned(),
-        backup: dir.join(found.backup_name()),
+        backup: dir.join(backup_name(found.cluster, found.stored.last)),
         cluster: found.cluster,
         own,
         stored: found.stored,
@@ -124,7 +128,7 @@ pub(crate) fn at_start(dir: &DataDir) -> Result<(), RecoverError> {
         return Ok(());
     };
     if let Some(recovery) = Recovery::resume(dir, path)? {
-        warn!(target: "agent.server", "finishing an interrupted recovery");
+        warn!(target: "agent.server", "finishing a recovery");
         recovery.finish()?;
     }
     peers_json::apply(dir, path)
@@ -144,13 +148,6 @@ impl Survey {
         own.ok_or(RecoverError::NotAPeer { id: self.raft_id })
     }
 
-    /// Returns the name of the backup directory. The name includes the last raft log index, so that
-    /// a later recovery gets its own backup.
-    fn backup_name(&self) -> String {
-        let last = self.stored.last.map_or(0, |(index, _)| index);
-        format!("recovery-backup-{}-{last}", self.cluster)
-    }
-
     /// Refuses a server that is the only voter: it has not lost its quorum, unless it lost its log.
     fn check(&self) -> Result<(), RecoverError> {
         if self.has_log && self.stored.voters() == [self.raft_id].into() {
@@ -158,6 +155,13 @@ impl Survey {
         }
         Ok(())
     }
+}
+
+/// Returns the name of the backup directory. The name includes the index of the `last` log entry, so
+/// that a later recovery gets its own backup.
+fn backup_name(cluster: ClusterId, last: Option<offline::EntryId>) -> String {
+    let last = last.map_or(0, |(index, _)| index);
+    format!("recovery-backup-{cluster}-{last}")
 }
 
 fn load_raft_id(dir: &DataDir, path: &Path) -> Result<RaftId, RecoverError> {

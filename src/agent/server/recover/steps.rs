@@ -4,15 +4,18 @@
 use std::path::{Path, PathBuf};
 
 use quorate_autojoin::bootstrap::Predecessors;
+use quorate_backup::recovery::{Data, Succession};
 use quorate_base::datadir::owner::Owner;
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::Location;
 use quorate_base::types::{ClusterId, RaftId};
+use quorate_raft::Status;
 use quorate_raft::offline::{self, StoredPeer, Upto};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BrokenOff, Left, RecoverError, Survey, backup, load_ledger, load_raft_id, peers_json, survey,
+    BrokenOff, Left, RecoverError, SUCCESSION, Survey, backup, backup_name, load_ledger,
+    load_raft_id, peers_json, survey,
 };
 use crate::membership::cluster_id;
 use crate::server::{bootstrap, removed};
@@ -57,7 +60,7 @@ impl Step {
 
 /// The plan of a recovery. The plan is written to disk before anything else.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Intent {
+pub(crate) struct Intent {
     pub(super) from: ClusterId,
     /// The cluster id after the recovery. Equals `from` if the cluster keeps its id.
     pub(super) to: ClusterId,
@@ -68,6 +71,41 @@ pub(super) struct Intent {
     pub(super) backup: String,
     /// Whether `peers.json` requested the recovery.
     pub(super) is_from_file: bool,
+}
+
+impl Intent {
+    /// The plan that makes a running server the only voter at its next start. `None` if its
+    /// configuration lacks it.
+    pub(crate) fn alone(from: ClusterId, status: &Status) -> Option<Self> {
+        let own = StoredPeer {
+            id: status.id,
+            peer: status.peer(status.id)?.peer.clone(),
+            is_voter: true,
+        };
+        let last = status.last_log.or(status.snapshot);
+        Some(Self::with_one_voter(from, own, backup_name(from, last)))
+    }
+
+    fn with_one_voter(from: ClusterId, own: StoredPeer, backup: String) -> Self {
+        Self {
+            from,
+            to: from.successor(rand::random()),
+            peers: vec![own],
+            upto: Upto::Last,
+            backup,
+            is_from_file: false,
+        }
+    }
+
+    /// Does blocking I/O.
+    pub(crate) fn store(&self, dir: &DataDir) -> Result<(), DataDirError> {
+        dir.store(RECORD, self)
+    }
+}
+
+/// Whether the next start will finish a recovery. Does blocking I/O.
+pub(crate) fn is_begun(dir: &DataDir) -> Result<bool, DataDirError> {
+    Ok(dir.load::<Intent>(RECORD)?.is_some())
 }
 
 /// The result of a recovery.
@@ -110,14 +148,8 @@ impl Recovery {
             is_voter: true,
             ..found.own()?
         };
-        let to = found.cluster.successor(rand::random());
-        Self::store_intent(&dir, path, &found, |from, backup| Intent {
-            from,
-            to,
-            peers: vec![own],
-            upto: Upto::Last,
-            backup,
-            is_from_file: false,
+        Self::store_intent(&dir, path, &found, |from, backup| {
+            Intent::with_one_voter(from, own, backup)
         })
     }
 
@@ -147,8 +179,8 @@ impl Recovery {
         found: &Survey,
         intent: impl FnOnce(ClusterId, String) -> Intent,
     ) -> Result<Self, RecoverError> {
-        let intent = intent(found.cluster, found.backup_name());
-        dir.store(RECORD, &intent).map_err(RecoverError::DataDir)?;
+        let intent = intent(found.cluster, backup_name(found.cluster, found.stored.last));
+        intent.store(dir).map_err(RecoverError::DataDir)?;
         backup::restore_ownership(path, &intent.backup)?;
         Ok(Self {
             dir: dir.clone(),
@@ -248,6 +280,8 @@ impl Recovery {
         let Intent { from, to, .. } = self.intent;
         if from != to {
             cluster_id::store_predecessors(&self.dir, &Predecessors::of(from, true))?;
+            self.dir
+                .store(SUCCESSION, &Succession::new(from, Data::Disk))?;
         }
         self.dir.store(cluster_id::RECORD, &to)
     }

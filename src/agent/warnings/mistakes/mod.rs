@@ -15,7 +15,7 @@ use super::issuer;
 use crate::components::Components;
 use crate::membership::conflicts::{FRESH, TLS_FRESH};
 
-const REPLACE: &str = "quorate operator raft replace-cluster";
+const RECOVER: &str = "quorate operator raft recover";
 const TWO_CLUSTERS: &str =
     "If two clusters are intended, give each its own tag or list in `retry_join`.";
 
@@ -26,9 +26,7 @@ pub(super) fn held_clients(components: &Components) -> Option<Warning> {
     let old = old.filter(|_| !components.backups.is_successor())?;
     Some(Warning::new(
         format!("the clients of cluster {old}, and other datacenters, cannot use this cluster yet"),
-        format!(
-            "Restore the backup, and then run `quorate operator raft replace-cluster {old}` here."
-        ),
+        format!("If the file's restore has failed, repeat `{RECOVER} -from=FILE` here."),
     ))
 }
 
@@ -116,13 +114,12 @@ fn advice_for_client(ours: ClusterId, theirs: ClusterId) -> String {
         return format!(
             "That cluster lacks the writes of this client's, so this client stays out. If its servers \
              have restored an outdated store, `quorate status` there has the remedy. If one of its old \
-             servers has returned, go there, {}.",
-            Reset::ELSEWHERE
+             servers has returned, run `{RECOVER}` there."
         );
     }
     format!(
         "{TWO_CLUSTERS} If that cluster replaces this one, this client follows once its own has no \
-         leader; unless a recovery has done so, run `{REPLACE} {ours}` on its server."
+         leader; unless a recovery has done so, run `{RECOVER}` on its server."
     )
 }
 
@@ -132,12 +129,12 @@ fn advice_for_server(
     theirs: ClusterId,
     may_start_alone: bool,
 ) -> String {
-    let (reset, elsewhere) = (components.dir.reset_advice(), Reset::ELSEWHERE);
+    let elsewhere = Reset::ELSEWHERE;
     let predecessors = components.membership.predecessors();
     match predecessors.clients_follow(theirs) {
         Some(true) => format!(
             "This cluster is already named as its successor, so its clients follow, and this warning \
-             ends by itself. Only if one of its servers still runs, go there, {elsewhere}."
+             ends by itself. Only if one of its servers still runs, run `{RECOVER}` there."
         ),
         Some(false) => "This cluster is named as its successor, and holds its clients until the \
             backup is restored. See the warning clients-held or restore-waiting."
@@ -145,12 +142,11 @@ fn advice_for_server(
         None if has_caught_up(theirs, ours) => format!(
             "That cluster has continued this one's history elsewhere, so this server's data is outdated. \
              If the servers have restored an old copy of the store, give all of them the right \
-             backup.url first. To go on with that cluster's data, on each server of this one: {reset}. \
-             Only to give up that cluster's writes, run `{REPLACE} {theirs}` here."
+             backup.url first. Then run `{RECOVER}` here."
         ),
         None if components.membership.strays.contains(&theirs) => format!(
             "The store does not know that cluster, so its clients stay out. Correct their `retry_join`, \
-             or let them in with `{REPLACE} {theirs}` here. If it had the newer data, correct backup.url."
+             or let them in with `{RECOVER}` here. If it had the newer data, correct backup.url."
         ),
         // A successor was created on purpose.
         None if may_start_alone && predecessors.latest().is_none() => format!(
@@ -158,13 +154,11 @@ fn advice_for_server(
              If two clusters are intended, give each its own tag or list in `retry_join`. If one is, \
              only one server's data can stay: keep that server, and on each other one set \
              `bootstrap_expect` to the number of servers, {elsewhere}. \
-             If that cluster is lost, and this one replaces it, run `{REPLACE} {theirs}` here."
+             If that cluster is lost, and this one replaces it, run `{RECOVER}` here."
         ),
-        None => format!(
-            "{TWO_CLUSTERS} If this cluster replaces that one, run `{REPLACE} {theirs}` here: its \
-             clients then follow and lose sight of its data. Only if `quorate info` on that agent lists \
-             {ours} under `replaces`, as after a recovery, this server's data is outdated: {reset}."
-        ),
+        None => {
+            format!("{TWO_CLUSTERS} If one of the two replaces the other, run `{RECOVER}` here.")
+        }
     }
 }
 
@@ -212,7 +206,7 @@ fn enrolling_stranger(components: &Components) -> Option<Warning> {
             advice_for_server(components, ours, theirs, false)
         }
         _ => format!(
-            "If this cluster replaces that one, run `{REPLACE} {theirs}` here. Otherwise correct that \
+            "If this cluster replaces that one, run `{RECOVER}` here. Otherwise correct that \
              client's join addresses; the leader's log names it."
         ),
     };

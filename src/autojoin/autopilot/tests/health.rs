@@ -23,10 +23,7 @@ fn lost_quorum_names_servers_and_recovery_command() {
     let wanted = "2 of 3 voters are missing: s2 (does not answer), s3 (restarted with a different data directory); \
                   start the servers";
     assert!(told.starts_with(wanted), "{told}");
-    assert!(
-        told.contains("`quorate operator raft recover --plan`"),
-        "{told}"
-    );
+    assert!(told.contains("`quorate operator raft recover`"), "{told}");
     view.peers.clear();
     assert_eq!(lost(&view, &[]), None, "a blank server lost nothing");
 }

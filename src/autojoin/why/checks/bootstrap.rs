@@ -152,14 +152,10 @@ fn not_added(mut state: Readiness, facts: &Facts) -> Problem {
             short_list(&lost.clients)
         ));
     }
-    let replace = format!(
-        "Start a server that has the cluster's data. If all are lost for good, a new cluster starts \
-         without that data: run `quorate operator raft replace-cluster {}` on this server, with \
-         `-hold-clients` if you will restore a backup.",
-        lost.id
-    );
+    let replace = "Start a server that has the cluster's data. If all are lost for good, run `quorate \
+        operator raft recover` on this server.";
     let remedy = match &facts.restores_from {
-        None => replace,
+        None => replace.to_owned(),
         Some(url) if facts.is_store_empty => format!(
             "This server has found no backup at {url}. If there should be one, mount the folder or \
              correct backup.url, and do nothing else. {replace}"

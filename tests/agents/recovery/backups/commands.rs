@@ -58,10 +58,8 @@ async fn restore_takes_the_replaced_clusters_backup_only_while_the_successor_is_
     let id = lose(site.server(1)).await;
     let empty = site.rival(2).await;
     verified(&empty, "", 0).await;
-    let said = site
-        .succeeds(2, &format!("operator raft replace-cluster {id}"))
-        .await;
-    assert!(said.contains("unless its leader objects"), "{said}");
+    let output = site.world.recover(2, "-empty").await;
+    assert!(output.contains("unless its leader objects"), "{output}");
     eventually("the store has the succession", || async {
         let listed = site.succeeds(2, "snapshot list URL").await;
         listed.contains("replaced").then_some(())

@@ -31,11 +31,9 @@ async fn running_cluster_objects_to_a_forced_replacement() {
     let production = site.server(1);
     production.led().await;
     back_up(&production, "k", "1").await;
-    let id = production.cluster_id().await;
     let standby = site.server(2);
     explains(&standby, &["founding-blocked"]).await;
-    site.refuses(2, &format!("-force {id}"), "its leader has objected")
-        .await;
+    site.is_objected_to(2, "-force").await;
     back_up(&production, "k", "2").await;
 }
 
@@ -70,7 +68,7 @@ async fn reverted_cluster_warns_keeps_the_undone_backup_and_its_later_writes_are
 #[ignore = "waits for several rounds of looking into the store"]
 async fn copy_outside_a_cloud_disputes_the_backups_until_an_operator_confirms_the_original() {
     let site = Site::new();
-    let id = lose(site.server(1)).await;
+    lose(site.server(1)).await;
     copy_disk(&site, 1, 2);
     let production = site.server(1);
     back_up(&production, "k", "production").await;
@@ -80,12 +78,11 @@ async fn copy_outside_a_cloud_disputes_the_backups_until_an_operator_confirms_th
     drill.kill().await;
 
     let new = site.server(3);
-    explains(&new, &["founding-blocked", "-backup=URL"]).await;
-    site.refuses(3, &id, "add -backup=URL").await;
-    site.succeeds(1, &format!("operator raft replace-cluster {id}"))
-        .await;
+    explains(&new, &["founding-blocked", "-from=URL"]).await;
+    site.refuses(3, "", "add -from=URL").await;
+    site.world.recover(1, "").await;
     warning_ends(&production, "backups-forked").await;
-    warning_ends(&new, "-backup=URL").await;
+    warning_ends(&new, "-from=URL").await;
     site.succeeds(1, "snapshot restore KEY URL").await;
     assert_eq!(first_answer(&production, "k").await, "production");
 }
@@ -103,13 +100,11 @@ async fn replaced_cluster_stops_serving_until_one_command_brings_it_back() {
     let successor_id = successor.cluster_id().await;
 
     let old = site.server(1);
-    let command = format!("operator raft replace-cluster {successor_id}");
-    explains(&old, &["has replaced this cluster", &command]).await;
+    explains(&old, &["has replaced this cluster", &successor_id, RECOVER]).await;
     assert_eq!(old.put("/v1/kv/k", "refused").await.0, 500);
-    site.refuses(1, &successor_id, "its leader has objected")
-        .await;
+    site.is_objected_to(1, "-keep").await;
     successor.kill().await;
-    site.succeeds(1, &command).await;
+    site.world.recover(1, "-keep").await;
     assert_eq!(first_answer(&old, "k").await, "kept");
     successor.restart();
     explains(&successor, &["has replaced this cluster", &id]).await;
@@ -197,7 +192,7 @@ async fn drill_in_a_copy_of_the_store_neither_hides_later_backups_nor_stops_prod
     site.url = format!("file://{}", site.world.path("replica").display());
     let mut drill = site.server(2);
     explains(&drill, &["restore-waiting"]).await;
-    site.replace(2, &id).await;
+    site.replace_with(2, "-drill", &id).await;
     first_answer(&drill, "k").await;
     back_up(&drill, "k", "drill").await;
     drill.kill().await;

@@ -7,6 +7,7 @@ mod nights;
 mod restoring;
 mod retired;
 mod stopping;
+mod survivors;
 mod taking;
 
 use std::path::PathBuf;
@@ -18,6 +19,8 @@ use crate::support::{Agent, Output, World, eventually, quorate, throughout, with
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 const OTHER_KEY: &str = r#"-hcl=backup { key = "ZmVkY2JhOTg3NjU0MzIxMA==" }"#;
+/// What every advice about a recovery names.
+const RECOVER: &str = "operator raft recover";
 /// The server with the lowest id proposes.
 const LOWEST: &str = "-node-id=00000000-0000-4000-8000-000000000001";
 const RESTORES: &str = "-hcl=backup { restore_at_bootstrap = true }";
@@ -107,20 +110,34 @@ impl Site {
         all.iter().map(url).collect()
     }
 
-    /// Checks that `replace-cluster` fails with these words.
-    async fn refuses(&self, n: u8, arguments: &str, words: &str) {
-        let line = format!("operator raft replace-cluster {arguments}");
-        let refused = self.run(n, &line).await;
+    /// Checks that `recover` with these flags has no plan, and gives these words as the reason.
+    async fn refuses(&self, n: u8, flags: &str, words: &str) {
+        let refused = self.world.run_recover(n, flags).await;
         assert!(refused.stderr.contains(words), "{refused:?}");
+    }
+
+    /// Checks that a leader objects when the plan is applied.
+    async fn is_objected_to(&self, n: u8, flags: &str) {
+        let plan = self.world.recovery_plan(n, flags).await;
+        let refused = self.world.apply_plan(n, &plan).await;
+        assert!(
+            refused.stderr.contains("its leader has objected"),
+            "{refused:?}"
+        );
     }
 
     /// Lets a server go on that waits to restore the backup of `old`.
     pub(crate) async fn replace(&self, n: u8, old: &str) {
-        let said = self
-            .succeeds(n, &format!("operator raft replace-cluster {old}"))
-            .await;
-        assert!(said.contains("The servers restore"), "{said}");
-        assert!(said.contains("will be replaced unless"), "{said}");
+        self.replace_with(n, "", old).await;
+    }
+
+    async fn replace_with(&self, n: u8, flags: &str, old: &str) {
+        let output = self.world.recover(n, flags).await;
+        assert!(output.contains("The servers restore"), "{output}");
+        assert!(
+            output.contains(&format!("{old} will be replaced unless")),
+            "{output}"
+        );
     }
 }
 

@@ -79,8 +79,7 @@ async fn stray_client_is_named_and_stays_out_while_the_backup_is_restored() {
     explains(&new, &["backup-restored", "other-cluster", "n9", &stray]).await;
     assert_eq!(client.cluster_id().await, stray);
 
-    site.succeeds(4, &format!("operator raft replace-cluster {stray}"))
-        .await;
+    assert!(site.world.recover(4, "").await.contains(&stray));
     client.logged("following the successor").await;
 }
 
@@ -96,7 +95,7 @@ async fn client_of_a_later_cluster_holds_up_an_outdated_store_until_an_operator_
     let outdated = std::mem::replace(&mut site.url, moved);
     let successor = beside_client(&site, 2);
     explains(&successor, &["restore-waiting"]).await;
-    site.replace(2, &id).await;
+    site.replace_with(2, "-move", &id).await;
     first_answer(&successor, "k").await;
     successor.write("k", "later").await;
     let later = successor.cluster_id().await;
@@ -106,16 +105,14 @@ async fn client_of_a_later_cluster_holds_up_an_outdated_store_until_an_operator_
     client.restart();
     explains(&client, &["\"Code\""]).await;
     let new = beside_client(&site, 3);
-    let command = format!("replace-cluster {later}");
-    explains(&new, &["founding-blocked", "is outdated", &command]).await;
-    site.refuses(3, &id, "is outdated").await;
-    eventually("the successor's server counts as failed", || async {
-        let overruled = site.run(3, &format!("operator raft {command}")).await;
-        (overruled.code == Some(0)).then_some(())
-    })
+    explains(
+        &new,
+        &["founding-blocked", "is outdated", &later, "recover -force"],
+    )
     .await;
-    explains(&new, &[&format!("replace-cluster {id}")]).await;
-    site.replace(3, &id).await;
+    site.world.recovery_plan(3, "-force").await;
+    site.refuses(3, "", "is outdated").await;
+    site.replace_with(3, "-force", &id).await;
     assert_eq!(first_answer(&new, "k").await, "kept");
     explains(&new, &["backup-restored"]).await;
     client.logged("following the successor").await;

@@ -19,16 +19,8 @@ async fn new_servers_wait_for_one_command_and_never_show_an_empty_state() {
 
     let [a, b] = [2, 3].map(|n| format!("-retry-join={}", site.world.addr(n)));
     let new = [2, 3].map(|n| site.server_with(n, &[RESTORES, "-bootstrap-expect=2", &a, &b]));
-    let command = format!("replace-cluster {id}");
-    explains(&new[1], &["founding-blocked", "cloud.enabled", &command]).await;
-    eventually("the old server counts as failed", || async {
-        let replaced = site.run(3, &format!("operator raft {command}")).await;
-        replaced
-            .stdout
-            .contains("The servers restore")
-            .then_some(())
-    })
-    .await;
+    explains(&new[1], &["founding-blocked", "cloud.enabled", RECOVER]).await;
+    site.replace(3, &id).await;
     let answers = [&new[0], &new[1], &client].map(|agent| first_answer(agent, "k"));
     assert_eq!(futures_util::future::join_all(answers).await, ["kept"; 3]);
     let index = new[0].header("/v1/kv/k", "x-consul-index").await;
@@ -43,11 +35,7 @@ async fn new_server_with_only_a_store_serves_no_empty_cluster_beside_its_backups
     let site = Site::new();
     let id = lose(site.server_with(1, &["-bootstrap-expect=1"])).await;
     let new = site.server_with(2, &["-bootstrap-expect=1"]);
-    explains(
-        &new,
-        &["founding-blocked", &format!("replace-cluster {id}")],
-    )
-    .await;
+    explains(&new, &["founding-blocked", RECOVER]).await;
     site.replace(2, &id).await;
     assert_eq!(first_answer(&new, "k").await, "kept");
 }
@@ -70,19 +58,19 @@ async fn damaged_newest_backup_is_reported_and_an_operator_chooses_another() {
     let new = site.server(2);
     explains(&new, &["founding-blocked"]).await;
     for (arguments, words) in [
-        (id.clone(), format!("{newest} is changed or cut short")),
+        (String::new(), format!("{newest} is changed or cut short")),
+        ("-empty".to_owned(), "another backup.url".to_owned()),
         (
-            format!("-hold-clients {id}"),
-            "leave out -hold-clients".to_owned(),
-        ),
-        (
-            "11111111-1111-4111-8111-111111111111".to_owned(),
-            format!("the latest is {id}"),
+            format!(
+                "-from={}",
+                older.replace(&id, "11111111-1111-4111-8111-111111111111")
+            ),
+            "cannot go on with the data".to_owned(),
         ),
     ] {
         site.refuses(2, &arguments, &words).await;
     }
-    site.replace(2, &format!("-backup={older} {id}")).await;
+    site.replace_with(2, &format!("-from={older}"), &id).await;
     assert_eq!(first_answer(&new, "k").await, "older");
 }
 
@@ -100,7 +88,7 @@ async fn server_without_the_store_cannot_make_the_others_form_an_empty_cluster()
     let mut other = site.unaware(3, &["-bootstrap-expect=2", LOWEST, &join]);
     explains(&restoring, &["n3 would not restore it"]).await;
     other.logged("bootstrap attempt aborted").await;
-    site.refuses(3, &id, "according to n2").await;
+    site.refuses(3, "-empty", "according to n2").await;
     other.kill().await;
     let repaired = site.server_with(3, &[RESTORES, "-bootstrap-expect=2", LOWEST, &join]);
     assert_eq!(first_answer(&repaired, "k").await, "kept");
@@ -136,7 +124,7 @@ async fn server_that_finds_the_store_empty_neither_replaces_the_cluster_nor_hold
     let join = format!("-retry-join={}", sound.addr());
     let empty = site.server_in("empty", 3, &["-bootstrap-expect=2", LOWEST, &join]);
     explains(&empty, &["empty, but", "according to n2", "Mount"]).await;
-    site.refuses(3, &id, "according to n2").await;
+    site.refuses(3, "-empty", "according to n2").await;
     site.replace(2, &id).await;
     sound.logged("joined cluster").await;
     assert_eq!(first_answer(&empty, "k").await, "kept");
@@ -184,12 +172,13 @@ async fn cluster_that_was_replaced_without_its_backup_is_not_formed_empty() {
     let id = lose(site.server(1)).await;
     let mut unaware = site.unaware(2, &["-bootstrap-expect=2"]);
     explains(&unaware, &["waiting-for-servers"]).await;
-    let command = format!("operator raft replace-cluster {id}");
-    site.succeeds(2, &command).await;
+    site.world
+        .recover(2, &format!("-empty -cluster={id}"))
+        .await;
     unaware.kill().await;
     let aware = site.server(2);
     explains(&aware, &["founding-blocked", "did not know of it"]).await;
-    site.refuses(2, &id, "run `quorate reset -data-dir=").await;
+    site.refuses(2, "", "run `quorate reset -data-dir=").await;
 }
 
 #[tokio::test]
@@ -246,7 +235,7 @@ async fn empty_new_cluster_displaces_nothing() {
     assert!(site.list().await.contains(&last));
     let new = site.server(3);
     explains(&new, &["several clusters", &id]).await;
-    site.replace(3, &id).await;
+    site.replace_with(3, &format!("-from={last}"), &id).await;
     assert_eq!(first_answer(&new, "k").await, "kept");
     explains(&new, &["restore-needs-operator"]).await;
 }
@@ -279,8 +268,7 @@ async fn store_whose_backups_have_expired_is_not_empty() {
     }
     let new = site.server(2);
     explains(&new, &["founding-blocked", "has no backup of it"]).await;
-    site.succeeds(2, &format!("operator raft replace-cluster {id}"))
-        .await;
+    assert!(site.world.recover(2, "-empty").await.contains(&id));
     explains(&new, &["\"ready\""]).await;
 }
 

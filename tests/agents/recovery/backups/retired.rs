@@ -48,11 +48,7 @@ async fn deleted_token_and_removed_gossip_key_stay_retired() {
     old.kill().await;
 
     let new = site.world.agent(2, &flags);
-    let replace = format!("operator raft replace-cluster -token={root} {cluster}");
-    eventually("the new server restores", || async {
-        (site.run(2, &replace).await.code == Some(0)).then_some(())
-    })
-    .await;
+    site.replace(2, cluster).await;
     crate::support::ready(&new).await;
     assert!(!new.get_json(&path).await.to_string().contains(id));
     let keys = site

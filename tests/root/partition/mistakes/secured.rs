@@ -161,17 +161,13 @@ pub(super) const MISTAKES: &[Mistake] = &[
         }),
         // The cause is `cluster-gone` if the client reaches the new servers before they form a
         // cluster, and otherwise `other-cluster`.
-        &[(1, &["quorate operator raft replace-cluster"])]),
+        &[(1, &["quorate operator raft recover"])]),
     row("successor without a record of the client", |scene| Box::pin(async move {
             scene.enrol().await;
             let own = scene.agent(1).get_json(&format!("/v1/agent/self?token={ROOT}")).await;
             let old = own["Stats"]["quorate"]["cluster_id"].as_str().unwrap();
             scene.replace_servers().await;
-            let recovery = format!("-token={RECOVERY}");
-            let words = ["operator", "raft", "replace-cluster", &recovery, old];
-            eventually("the successor is named", || async {
-                (quorate(&words, Some(scene.agents[0].url(""))).await.code == Some(0)).then_some(())
-            }).await;
+            scene.lane.world.recover(1, &format!("-empty -cluster={old}")).await;
         }),
         &[(4, &[NOT_READY, "secure-join token create"])]),
     row("new CA while a client reaches no server port", |scene| Box::pin(async move {

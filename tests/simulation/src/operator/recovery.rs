@@ -1,12 +1,14 @@
 //! Puts a cluster's state back: from a backup, or from the disk of its last server.
 
 use bytes::Bytes;
+use quorate_api::backups::Source;
 use quorate_base::types::ClusterId;
 use serde_json::Value;
 
-use super::{Run, VOTERS_MS};
+use super::{PATIENCE_MS, Run, VOTERS_MS};
 use crate::checks::Check;
 use crate::computer::Computer;
+use crate::process::Running;
 use crate::workload::{Registers, entry_of};
 
 /// How long the cluster goes on after the backup, in milliseconds.
@@ -60,21 +62,38 @@ pub fn recover_from_backup(run: &mut impl Run, family: char) -> Option<()> {
     run.world_mut().replace_cluster(family);
     let new: Vec<usize> = servers.iter().map(|_| run.launch_server(family)).collect();
     run.pass(10_000);
-    let replace = format!("PUT /v1/operator/raft/replace-cluster?id={old}");
-    run.request(family, &format!("{replace}&hold-clients"), "")?;
+    recover(run, family, Source::File, old)?;
     run.expect(
         VOTERS_MS,
-        "replace-cluster: the new servers are not ready",
+        "raft recover: the new servers are not ready",
         |it| new.iter().all(|at| it.computers[*at].is_ready()),
     )?;
-    run.request(family, "PUT /v1/snapshot", backup)?;
     run.pass(FOLLOW_MS);
     let new_id = run.world().computers[new[0]].cluster();
     for client in clients.iter().map(|at| &run.world().computers[*at]) {
         Check::HeldClientsWait.that(client.cluster() != new_id, || client.role.name.clone());
     }
-    run.request(family, &replace, "")?;
+    run.request(family, "PUT /v1/snapshot", backup)?;
     finish(run, family, &written, taken)
+}
+
+/// Repeats the command until it works. A client that has not noticed the loss of the servers may tell
+/// new ones that they live.
+fn recover(run: &mut impl Run, family: char, source: Source, old: ClusterId) -> Option<()> {
+    let until = run.world().now + PATIENCE_MS;
+    loop {
+        let servers = run.world().server_numbers(family);
+        let at = run.world_mut().choose(&servers)?;
+        let command = |agent: Running| async move { agent.recover(source, Some(old)).await };
+        match run.act(at, command)? {
+            Ok(()) => return Some(()),
+            Err(error) if run.world().now >= until => {
+                run.world().explain(&format!("raft recover gave {error}"));
+                return None;
+            }
+            Err(_) => run.pass(500),
+        }
+    }
 }
 
 /// Loses all servers but one, and continues with that one's disk.

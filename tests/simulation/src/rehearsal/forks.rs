@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use quorate_api::backups::Source;
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
@@ -65,9 +66,15 @@ impl Run {
             .server_numbers(FAMILY)
             .into_iter()
             .for_each(|at| self.end(at));
-        let successor = self.clusters.last().unwrap();
-        let command = format!("PUT /v1/operator/raft/replace-cluster?id={successor}");
-        self.request(self.world.server_numbers(ISOLATED)[0], &command);
+        let server = &self.world.computers[self.world.server_numbers(ISOLATED)[0]];
+        let agent = server.agent().unwrap();
+        server.spawn(async move {
+            if let Err(error) = agent.recover(Source::Own, None).await {
+                crate::story::fail(&format!("raft recover: {error}"));
+            }
+        });
+        // The command listens for an objection.
+        self.pass(8_000);
         self.until(Check::ClusterReturns, 35_000, |run| run.serves(ISOLATED));
     }
 

@@ -1,15 +1,13 @@
-//! `operator raft recover`: recovers a cluster that has lost its quorum for good.
+//! `operator raft recover -data-dir`: continues a cluster from the data directory of a stopped server.
 //!
-//! The command operates on the data directory of a stopped server. It prints three things: the
-//! stored state, what the recovery would lose, and the planned steps. Nothing is changed without
-//! `--apply`.
+//! It prints three things: the stored state, what the recovery would lose, and the planned steps.
 
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
 use quorate_agent::recover::{self, Plan};
-use quorate_base::datadir::{DataDir, Reset};
+use quorate_base::datadir::DataDir;
 use quorate_base::types::{chain, short_list};
 use quorate_raft::offline::{StoredPeer, missing_log};
 
@@ -17,70 +15,34 @@ use crate::cli::{Failure, World};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Recover from quorum loss by creating a new cluster from a stopped server's data
-///
-/// Use this only if quorum is permanently lost. Run it with --plan on every remaining server, and
-/// with --apply on the one that has the most data.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  quorate operator raft recover -data-dir=/opt/quorate --plan")]
-pub(in crate::cli) struct Recover {
-    /// Data directory of the stopped server
-    #[arg(long, value_name = "PATH")]
-    data_dir: Option<PathBuf>,
-
-    /// Show the server's state, what would be lost and the planned steps, without changing anything
-    #[arg(long)]
-    plan: bool,
-
-    /// Perform the recovery
-    #[arg(long)]
-    apply: bool,
-
-    /// Go on although most voters' addresses answer, because new servers have taken them
-    #[arg(long)]
-    force: bool,
-}
-
-impl Recover {
-    /// Prints the recovery plan, and carries it out if `--apply` was given.
-    pub(in crate::cli) fn run(self, world: &mut World) -> Result<(), Failure> {
-        let fail = |error: recover::RecoverError| {
-            Failure::new(format!("Error recovering: {}", chain(&error)))
-        };
-        let Some(dir) = self.data_dir.filter(|dir| !dir.as_os_str().is_empty()) else {
-            let text = "Error recovering: -data-dir is required; set it to the server's data \
-                        directory";
-            return Err(Failure::misuse(text));
-        };
-        if self.plan == self.apply {
-            let text = "Error recovering: specify either --plan to preview the recovery, or \
-                        --apply to perform it";
-            return Err(Failure::misuse(text));
-        }
-        let plan = recover::plan(&dir).map_err(fail)?;
-        world.out.lines(describe(&plan));
-        if !self.apply {
-            return Ok(());
-        }
-        if !self.force && plan.begun.is_none() {
-            check_majority_is_down(&plan)?;
-        }
-        let done = recover::apply(&dir)
-            .map_err(|error| Failure::new(format!("Error recovering: {error}")))?;
-        world.out.line("");
-        world.out.line(format!(
-            "Recovered: cluster {} is now {}",
-            done.from, done.to
-        ));
-        world.out.line(format!(
+/// Prints the recovery plan, and carries it out if `applies`.
+pub(super) fn run(
+    dir: &Path,
+    applies: bool,
+    is_forced: bool,
+    world: &mut World,
+) -> Result<(), Failure> {
+    let plan = recover::plan(dir)
+        .map_err(|error| Failure::new(format!("Error recovering: {}", chain(&error))))?;
+    world.out.lines(describe(&plan));
+    if !applies {
+        return Ok(());
+    }
+    if !is_forced && plan.begun.is_none() {
+        check_majority_is_down(&plan)?;
+    }
+    let done =
+        recover::apply(dir).map_err(|error| Failure::new(format!("Error recovering: {error}")))?;
+    world.out.lines(vec![
+        String::new(),
+        format!("Recovered: cluster {} is now {}", done.from, done.to),
+        format!(
             "The previous data is backed up in {}",
             done.backup.display()
-        ));
-        world
-            .out
-            .line("Start the server as before; then let new servers join it");
-        Ok(())
-    }
+        ),
+        "Start the server as before; then let new servers join it".to_owned(),
+    ]);
+    Ok(())
 }
 
 /// A majority that runs would go on as the old cluster, and both would then take writes.
@@ -220,11 +182,8 @@ fn advice() -> Vec<String> {
          still running, it continues as the old cluster.",
         "If more than one server is left, run --plan on each. Choose the one whose last entry has \
          the highest term, and among those the highest index. Run --apply only on that server.",
-        &format!(
-            "After: on every other server, {}. A server that still has its old data keeps it, but \
-             is rejected. Clients follow by themselves.",
-            Reset::ELSEWHERE
-        ),
+        "After: start every other server, and run this command there without flags, so that it \
+         joins. Clients follow by themselves.",
     ]
     .map(str::to_owned)
     .to_vec()

@@ -1,0 +1,333 @@
+//! `operator raft recover` on a running server (ADR 84): collects the facts, shows the plan, and
+//! carries it out.
+//!
+//! The operator's word stands in for the cloud's proof that the old machines are gone. From there on
+//! the store's driver does what it does unattended, and a leader can still object.
+
+mod store;
+mod survey;
+mod survivor;
+mod words;
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_api::backups::RecoveryReport;
+use quorate_autojoin::bootstrap::Predecessors;
+use quorate_backup::recovery::{Choice, Data, Member, Plan, Succession, plan};
+use quorate_base::log::warn;
+use quorate_base::types::{ClusterId, RaftId, chain};
+use quorate_http::NodeError;
+use quorate_raft::Raft;
+use quorate_server::protocol::{SurvivorStep, call};
+use tokio::time::{Instant, sleep};
+
+use self::survey::Survey;
+use super::{SHARE_INTERVAL, TIMEOUT};
+use crate::components::Components;
+use crate::server::recover::SUCCESSION;
+
+/// How often the server that took the command checks whether the others have its record.
+const SHARED_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const FACTS_CHANGED: &str = "the facts have changed since that plan, so nothing was done; run the \
+    command again without --apply";
+
+impl Components {
+    /// Returns the plan, after carrying it out if `digest` is given.
+    pub(crate) async fn recover(
+        &self,
+        choice: Choice,
+        digest: Option<String>,
+    ) -> Result<RecoveryReport, NodeError> {
+        let Some(raft) = self.raft() else {
+            return invalid("this agent is a client; run this command on a server");
+        };
+        let command = Command {
+            components: self,
+            raft,
+        };
+        let survey = Box::pin(command.survey()).await;
+        let planned = plan(&survey.facts, choice);
+        if let Ok(plan) = &planned {
+            Box::pin(command.verify_backup(plan)).await?;
+        }
+        let mut report = words::report(&survey, planned.as_ref(), self.dir.reset_advice());
+        let Some(digest) = digest else {
+            return Ok(report);
+        };
+        let Some(plan) = planned.ok().filter(|plan| plan.digest() == digest) else {
+            return invalid(report.obstacle.as_deref().unwrap_or(FACTS_CHANGED));
+        };
+        warn!(target: "agent", detail = report.lines.join(" "), "an operator has ordered a recovery");
+        Box::pin(command.apply(&plan, &survey, choice)).await?;
+        report.lines = vec![words::outcome(&plan, &survey)];
+        Ok(report)
+    }
+
+    /// Goes on with the succession that this server has stored, if there is one.
+    pub(super) async fn resume_succession(&self) {
+        let is_due = &self.membership.is_succession_due;
+        let Some(raft) = self
+            .raft()
+            .filter(|_| is_due.swap(false, Ordering::Relaxed))
+        else {
+            return;
+        };
+        let command = Command {
+            components: self,
+            raft,
+        };
+        let is_done = Box::pin(command.resume()).await;
+        if !matches!(is_done, Ok(true)) {
+            is_due.store(true, Ordering::Relaxed);
+        }
+        if let Err(error) = is_done {
+            warn!(target: "agent", error = %chain(&error), "cannot finish the recovery, will retry");
+            sleep(SHARE_INTERVAL).await;
+        }
+    }
+}
+
+/// The command on one server.
+struct Command<'a> {
+    components: &'a Components,
+    raft: &'a Raft,
+}
+
+impl Command<'_> {
+    async fn apply(&self, plan: &Plan, survey: &Survey, choice: Choice) -> Result<(), NodeError> {
+        match plan {
+            Plan::ChangeBackup(name) => self.change_backup(*name).await,
+            Plan::Release => self.tell_all(survey, SurvivorStep::Release).await,
+            Plan::Rejoin(_) => self.give_up(survey).await,
+            Plan::Succeed {
+                succession,
+                survivors,
+                ..
+            } if survivors.is_empty() => {
+                if succession.data == Data::File {
+                    self.remember(succession).await?;
+                    let is_due = &self.components.membership.is_succession_due;
+                    is_due.store(true, Ordering::Relaxed);
+                }
+                Box::pin(self.carry_out(succession)).await
+            }
+            Plan::Succeed { succession, .. } => {
+                Box::pin(self.hold_survivors(plan, survey, choice)).await?;
+                match survey.best_first().first() {
+                    // The others rejoin once they meet its cluster, also if this server fails now.
+                    Some(best) if succession.data == Data::Disk => {
+                        self.tell(survey, *best, SurvivorStep::Continue).await
+                    }
+                    _ => {
+                        self.remember(succession).await?;
+                        self.give_up(survey).await
+                    }
+                }
+            }
+        }
+    }
+
+    /// Takes all survivors out of raft, and then looks again. From then on no server that returns can
+    /// make a quorum with them, and their logs cannot change.
+    async fn hold_survivors(
+        &self,
+        agreed: &Plan,
+        survey: &Survey,
+        choice: Choice,
+    ) -> Result<(), NodeError> {
+        let mut held = self.tell_all(survey, SurvivorStep::Hold).await;
+        if held.is_ok() && plan(&Box::pin(self.survey()).await.facts, choice).as_ref() != Ok(agreed)
+        {
+            held = invalid(FACTS_CHANGED);
+        }
+        // An earlier command may have continued from a survivor that does not answer now.
+        let was_held = survey.facts.member.as_ref().is_some_and(Member::is_held);
+        if held.is_err() && !was_held {
+            self.tell_all(survey, SurvivorStep::Release).await?;
+        }
+        held
+    }
+
+    /// Begins with the best survivor, and stops at the first failure. So no other one is released if
+    /// a second command has continued from the best.
+    async fn tell_all(&self, survey: &Survey, step: SurvivorStep) -> Result<(), NodeError> {
+        for server in survey.best_first() {
+            self.tell(survey, server, step).await?;
+        }
+        Ok(())
+    }
+
+    /// This server comes last, because it restarts.
+    async fn give_up(&self, survey: &Survey) -> Result<(), NodeError> {
+        let (own, mut servers) = (self.raft.status().id, survey.best_first());
+        servers.sort_by_key(|server| *server == own);
+        for server in servers {
+            self.tell(survey, server, SurvivorStep::GiveUp).await?;
+        }
+        Ok(())
+    }
+
+    async fn tell(&self, survey: &Survey, to: RaftId, step: SurvivorStep) -> Result<(), NodeError> {
+        let Some(addr) = survey.addresses.get(&to) else {
+            return self.components.take_survivor_step(to, step).await;
+        };
+        let pool = self.components.router.pool();
+        let told = call::survivor_step(to, step).send(pool, *addr, survey::ANSWER_TIMEOUT);
+        told.await.map_err(|error| {
+            NodeError::Failed(format!(
+                "the server at {addr} has not confirmed its step: {}. Run the command again without \
+                 --apply to see what is left to do",
+                chain(&error)
+            ))
+        })
+    }
+
+    async fn remember(&self, succession: &Succession) -> Result<(), NodeError> {
+        let (dir, succession) = (&self.components.dir, succession.clone());
+        let stored = dir.work(move |dir| dir.store(SUCCESSION, &succession));
+        stored.await.map_err(failed)
+    }
+
+    /// Returns whether nothing is left to do.
+    async fn resume(&self) -> Result<bool, NodeError> {
+        let dir = &self.components.dir;
+        let stored = dir.work(|dir| dir.load::<Succession>(SUCCESSION)).await;
+        let Some(succession) = stored.map_err(failed)? else {
+            return Ok(true);
+        };
+        match Box::pin(self.advance(succession)).await {
+            Ok(false) => return Ok(false),
+            Ok(true) => {}
+            // After an objection the order must not wait for a later outage.
+            Err(NodeError::Invalid(why)) => {
+                warn!(target: "agent", error = why, "cannot finish the recovery");
+            }
+            Err(error) => return Err(error),
+        }
+        let removed = dir.work(|dir| dir.remove(SUCCESSION)).await;
+        removed.map(|()| true).map_err(failed)
+    }
+
+    /// Does the part of a stored succession that is due, and returns whether that was the last.
+    async fn advance(&self, mut succession: Succession) -> Result<bool, NodeError> {
+        let Components {
+            membership, config, ..
+        } = self.components;
+        match (succession.data, membership.cluster()) {
+            (Data::File, Some(_)) => {
+                if membership.predecessors().clients_follow(succession.old) != Some(false) {
+                    return Ok(true);
+                }
+                if self.raft.shared_state().restore_index() == 0 {
+                    return Ok(false);
+                }
+                succession.data = Data::Disk;
+            }
+            // The disk may be a copy, so a cloud that can be asked decides about the store.
+            (Data::Disk, Some(_)) if !config.cloud.enabled && config.backup.has_store() => {
+                if self.raft.status().leader.is_none() {
+                    return Ok(false);
+                }
+                self.open_store().await.map_err(failed)?;
+            }
+            (Data::Disk, _) | (Data::Backup(_) | Data::Empty, Some(_)) => return Ok(true),
+            (Data::Backup(_) | Data::File | Data::Empty, None) => {}
+        }
+        Box::pin(self.carry_out(&succession)).await?;
+        Ok(succession.data != Data::File)
+    }
+
+    /// Puts the operator's word into the store, and records whose clients follow.
+    async fn carry_out(&self, succession: &Succession) -> Result<(), NodeError> {
+        let Components {
+            membership,
+            backups,
+            ..
+        } = self.components;
+        // The store's driver records `old` once it has taken over, or has restored the backup.
+        let awaits_store = matches!(succession.data, Data::Backup(_))
+            || backups.may_be_replaced()
+            || membership.cluster() == Some(succession.old);
+        match Box::pin(self.settle_store(succession)).await {
+            Err(NodeError::Failed(_)) if !awaits_store => {}
+            settled => settled?,
+        }
+        let mut lost = succession.others.clone();
+        lost.extend((!awaits_store).then_some(succession.old));
+        let clients_follow = succession.data != Data::File;
+        let record = Predecessors::of_all(lost.iter().copied(), clients_follow);
+        let merged = membership.predecessors().merged(&record);
+        if !lost.iter().all(|old: &ClusterId| merged.names(*old)) {
+            return invalid("this cluster has reached its limit of predecessors");
+        }
+        let recorded = self.components.record(record.clone()).await;
+        recorded.map_err(failed)?;
+        Box::pin(self.until_shared(record)).await
+    }
+
+    /// Waits until a majority of the voters has copied `record`, so that it outlasts this server.
+    /// A server without a cluster has no voters, and restarts now.
+    async fn until_shared(&self, record: Predecessors) -> Result<(), NodeError> {
+        if self.components.membership.cluster().is_none() || record.len() == 0 {
+            return Ok(());
+        }
+        let deadline = Instant::now() + SHARE_INTERVAL * 3;
+        loop {
+            let status = self.raft.status();
+            let asked = status.voters().map(async |voter| {
+                let (pool, addr) = (self.components.router.pool(), voter.peer.rpc_addr);
+                voter.id == status.id
+                    || (call::predecessors().send(pool, addr, TIMEOUT).await)
+                        .is_ok_and(|offer| offer.predecessors.merged(&record) == offer.predecessors)
+            });
+            let answers = join_all(asked).await;
+            let (have, all) = (answers.iter().filter(|has| **has).count(), answers.len());
+            if have * 2 > all || all == 0 {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                return Err(NodeError::Failed(format!(
+                    "only {have} of {all} voters have recorded this, so it would be lost with this \
+                     server; the others copy it once they reach it"
+                )));
+            }
+            sleep(SHARED_POLL_INTERVAL).await;
+        }
+    }
+}
+
+fn failed(error: impl std::error::Error + 'static) -> NodeError {
+    NodeError::Failed(chain(&error))
+}
+
+fn invalid<T>(text: &str) -> Result<T, NodeError> {
+    Err(NodeError::Invalid(text.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fmt::Write as _;
+
+    use quorate_backup::Name;
+
+    use super::*;
+
+    #[test]
+    fn bytes_of_the_record_of_a_succession_are_pinned() {
+        let old = ClusterId::new(1);
+        let backup = Data::Backup(Some(Name::after(None, old, 2, 3)));
+        let mut lines = String::new();
+        for data in [Data::Disk, backup, Data::File, Data::Empty] {
+            let others = [ClusterId::new(2)].into();
+            let bytes = postcard::to_allocvec(&Succession {
+                others,
+                ..Succession::new(old, data)
+            })
+            .unwrap();
+            writeln!(lines, "{bytes:?}").unwrap();
+        }
+        quorate_formats::pin_lines("record-succession", &lines);
+    }
+}

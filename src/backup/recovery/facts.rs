@@ -1,0 +1,80 @@
+//! What a server finds out before it [plans](super::plan) a recovery.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_base::types::{ClusterId, RaftId};
+use serde::{Deserialize, Serialize};
+
+use crate::manifest::Manifest;
+use crate::records::{Backup, Position, Server};
+
+/// What the servers, the store and the clients report.
+#[derive(Debug, Clone)]
+pub struct Facts {
+    pub own: Server,
+    /// `None` while this server has no cluster.
+    pub member: Option<Member>,
+    /// `None` if there is no store, or it is empty or cannot be read.
+    pub manifest: Option<Manifest>,
+    /// The backup with the latest data of the manifest's cluster.
+    pub newest: Option<Backup>,
+    pub store_error: Option<String>,
+    /// Describes a backup that other servers have found, and this one has not.
+    pub backup_elsewhere: Option<String>,
+    /// The machines of the manifest's cluster that the cloud still has.
+    pub existing_machines: Vec<String>,
+    /// Other clusters whose clients call, and of which no server answers.
+    pub strangers: BTreeSet<ClusterId>,
+    /// The servers of other clusters that run.
+    pub running: Vec<String>,
+    /// The replaced clusters whose clients still wait.
+    pub held: BTreeSet<ClusterId>,
+    /// Those whose clients may follow.
+    pub released: BTreeSet<ClusterId>,
+}
+
+/// A server that is in a cluster.
+#[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+pub struct Member {
+    pub cluster: ClusterId,
+    /// The servers of this cluster that answer, including this one.
+    pub servers: Vec<Survivor>,
+    /// Those that answer, but do not describe their data, as those of version 0.8.
+    pub unasked: Vec<String>,
+    /// A cluster with a leader that has replaced this one.
+    pub successor: Option<ClusterId>,
+    /// Whether its disk has last served on another machine.
+    pub has_moved: bool,
+    /// Whether the store has stopped it.
+    pub is_fenced: bool,
+    pub obeys_store: bool,
+    pub awaits_restore: bool,
+    /// Whether it has keys, or has restored something.
+    pub has_data: bool,
+}
+
+/// What one server tells another about its data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Survivor {
+    pub cluster: ClusterId,
+    pub raft_id: RaftId,
+    pub name: String,
+    /// Without a leader, this includes the entries that it does not know to be committed.
+    pub position: Position,
+    /// The names of the voters in its raft configuration.
+    pub voters: BTreeMap<RaftId, String>,
+    /// Whether that configuration has this server.
+    pub is_listed: bool,
+    pub has_leader: bool,
+    /// Whether a recovery keeps it out of raft.
+    pub is_held: bool,
+}
+
+impl Facts {
+    /// The newest backup, if the store belongs to this cluster.
+    pub fn newest_of(&self, cluster: ClusterId) -> Option<Backup> {
+        let is_own = self.manifest.as_ref()?.cluster == cluster;
+        self.newest.filter(|_| is_own)
+    }
+}

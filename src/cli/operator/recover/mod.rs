@@ -1,0 +1,199 @@
+//! `operator raft recover`: shows how a server would recover its cluster, and applies that plan.
+
+mod stopped;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_api::backups::RecoveryReport;
+use quorate_backup::Name;
+use quorate_http::Client;
+use tokio::time::{sleep, timeout};
+
+use crate::cli::connect::AgentOptions;
+use crate::cli::{Failure, World, snapshot};
+
+const PATH: &str = "/v1/operator/raft/recover";
+const FAILED: &str = "Error recovering";
+/// How long new servers may take to form the cluster that a file is restored into.
+const FORMING_TIMEOUT: Duration = Duration::from_mins(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Recover a cluster that has lost its quorum or all servers, or settle a fork
+///
+/// Run this on a server. It finds out which case applies, prints a plan, and changes nothing. The
+/// last line is the command that applies the plan, which only root on that server may run. Data that
+/// is given up stays in the data directory.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  \
+    quorate operator raft recover\n  \
+    quorate operator raft recover --apply 7c1e42\n  \
+    quorate operator raft recover -from=backup.snap\n  \
+    quorate operator raft recover -data-dir=/opt/quorate --plan")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub(in crate::cli) struct Recover {
+    /// The digest that the plan has printed
+    #[arg(value_name = "DIGEST", requires = "apply", conflicts_with = "data_dir")]
+    digest: Option<String>,
+
+    /// Carry the plan out
+    #[arg(long)]
+    apply: bool,
+
+    /// Only show the plan, which is the default on a running server
+    #[arg(long)]
+    plan: bool,
+
+    /// Restore this snapshot file, or the backup with this URL from `snapshot list`
+    #[arg(long, value_name = "FILE|URL", group = "data")]
+    from: Option<String>,
+
+    /// Start without data
+    #[arg(long, group = "data")]
+    empty: bool,
+
+    /// Go on with the data on these servers, although a backup or a successor has newer data
+    #[arg(long, group = "data")]
+    keep: bool,
+
+    /// Continue from the data directory of a stopped server
+    #[arg(long, value_name = "PATH", group = "data")]
+    data_dir: Option<PathBuf>,
+
+    /// The store is a copy, and the original goes on
+    #[arg(long)]
+    drill: bool,
+
+    /// The store is a copy that takes the original's place
+    #[arg(long = "move", conflicts_with = "drill")]
+    moves: bool,
+
+    /// The lost cluster, if neither a client nor the store names it
+    #[arg(long, value_name = "ID")]
+    cluster: Option<String>,
+
+    /// Go on although there are signs of the old cluster, such as its machines
+    #[arg(long)]
+    force: bool,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+impl Recover {
+    pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let is_unclear = if self.data_dir.is_some() {
+            self.plan == self.apply
+        } else {
+            self.plan && self.apply
+        };
+        if is_unclear {
+            return Err(Failure::misuse(format!(
+                "{FAILED}: specify either --plan to preview the recovery, or --apply to perform it"
+            )));
+        }
+        if let Some(dir) = &self.data_dir {
+            return stopped::run(dir, self.apply, self.force, world);
+        }
+        if self.apply && self.digest.is_none() {
+            return Err(Failure::misuse(format!(
+                "{FAILED}: --apply needs the digest that the command prints without it"
+            )));
+        }
+        let client = self.agent.client(&world.env)?;
+        let backup = self.from.as_deref().and_then(name_in);
+        let file = self.from.as_deref().filter(|_| backup.is_none());
+        let file = file.map(Path::new);
+        file.map_or(Ok(()), verify)?;
+        let mut params = self.params(backup.as_deref());
+        let Some(digest) = &self.digest else {
+            let report = client.get_json(PATH, &params).await;
+            return self.show(report.map_err(Failure::context(FAILED))?, world);
+        };
+        params.push(("apply", digest));
+        let applied = client.put(PATH, "", &params, Bytes::new()).await;
+        let report = applied.and_then(|response| response.json::<RecoveryReport>());
+        world
+            .out
+            .lines(report.map_err(Failure::context(FAILED))?.lines);
+        match file {
+            Some(file) => Box::pin(restore(&client, file, world)).await,
+            None => Ok(()),
+        }
+    }
+
+    fn params<'a>(&'a self, backup: Option<&'a str>) -> Vec<(&'a str, &'a str)> {
+        let file = self.from.as_ref().map(|_| "file");
+        let params = [
+            backup.or(file).map(|from| ("from", from)),
+            self.empty.then_some(("from", "empty")),
+            self.keep.then_some(("from", "own")),
+            self.drill.then_some(("copy", "drill")),
+            self.moves.then_some(("copy", "move")),
+            self.cluster.as_deref().map(|id| ("cluster", id)),
+            self.force.then_some(("force", "")),
+        ];
+        params.into_iter().flatten().collect()
+    }
+
+    /// Prints the plan, and the command that applies it.
+    fn show(&self, report: RecoveryReport, world: &mut World) -> Result<(), Failure> {
+        if let Some(obstacle) = report.obstacle {
+            return Err(Failure::new(format!("{FAILED}: {obstacle}")));
+        }
+        world.out.lines(report.lines);
+        let Some(digest) = report.digest else {
+            return Ok(());
+        };
+        let from = self.from.as_deref();
+        let from = from.and_then(|from| shlex::try_quote(from).ok());
+        let flags = [
+            from.map(|from| format!(" -from={from}")),
+            self.empty.then(|| " -empty".to_owned()),
+            self.keep.then(|| " -keep".to_owned()),
+            self.drill.then(|| " -drill".to_owned()),
+            self.moves.then(|| " -move".to_owned()),
+            self.cluster.as_ref().map(|id| format!(" -cluster={id}")),
+            self.force.then(|| " -force".to_owned()),
+        ];
+        let flags: String = flags.into_iter().flatten().collect();
+        let command = format!("quorate operator raft recover{flags} --apply {digest}");
+        world.out.line(format!("Run: {command}"));
+        Ok(())
+    }
+}
+
+/// The name of the backup that a URL points to.
+fn name_in(url: &str) -> Option<String> {
+    let mut parts = url.split('?').next()?.rsplit('/');
+    let (file, cluster) = parts.next().zip(parts.next())?;
+    let name = format!("{cluster}/{file}");
+    name.parse::<Name>().is_ok().then_some(name)
+}
+
+/// No server may give up its data for a file that cannot be restored.
+fn verify(file: &Path) -> Result<(), Failure> {
+    let loaded = quorate_http::archive::load(snapshot::open(file)?);
+    loaded.map(drop).map_err(Failure::context(FAILED))
+}
+
+/// Restores the file once the successor serves. The server then lets the clients in.
+async fn restore(client: &Client, file: &Path, world: &mut World) -> Result<(), Failure> {
+    let ready = async {
+        while client.get("/v1/status/ready", "", &[]).await.is_err() {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    world.out.line("Waiting for the new cluster");
+    let restored = match timeout(FORMING_TIMEOUT, ready).await {
+        Ok(()) => snapshot::upload(client, &[], snapshot::open(file)?, world).await,
+        Err(_elapsed) => Err(Failure::new(format!("{FAILED}: no cluster has formed yet"))),
+    };
+    if restored.is_err() {
+        world
+            .out
+            .problem("The clients wait until `quorate snapshot restore` has restored the file");
+    }
+    restored
+}
