@@ -147,8 +147,9 @@ def lose_one_volume(site: Installation) -> None:
 
 def lose_two_volumes(site: Installation) -> None:
     site.run("kubectl delete pvc/data-quorate-{1,2} pod/quorate-{1,2}")
-    site.follow("Recovery", "raft recover")
-    site.apply()
+    site.run("until kubectl exec quorate-0 -- quorate operator raft recover >plan && grep '^Run: ' plan; do sleep 1; done")
+    plan = site.follow("Recovery", "raft recover")
+    site.run(f"kubectl exec quorate-0 -- {plan.rpartition('Run: ')[2]}")
     site.await_voters()
     site.check_data()
 
