@@ -231,41 +231,30 @@ impl Services {
     /// has its own id, so that an operator's maintenance is left alone. It is not stored, because
     /// the next start asks the cloud again. `kind` replaces the check's usual type.
     pub fn set_cloud_notice(&self, notice: Option<&str>, kind: Option<&str>) {
-        self.change(|table, at| {
-            table.remove_check(CLOUD_NOTICE);
-            if let Some(notice) = notice {
-                let mut check = Check {
-                    id: CLOUD_NOTICE.to_owned(),
-                    name: "Cloud Notice".to_owned(),
-                    ..maintenance(None, notice)
-                };
-                if let Some(kind) = kind {
-                    kind.clone_into(&mut check.kind);
-                }
-                table.set_check(
-                    check,
-                    None,
-                    (Origin::Api, ApiCaller::of(TokenSetting::Agent)),
-                    at,
-                );
-            }
-        });
+        self.set_outage(CLOUD_NOTICE, "Cloud Notice", notice, kind);
     }
 
     /// Takes all services out of DNS because nobody reaches the node's address, or with `None` puts
     /// them back. The check is not stored.
     pub fn set_address_fault(&self, fault: Option<&str>) {
-        if self.read(|table| table.checks.contains_key(ADDRESS_FAULT)) == fault.is_some() {
-            return;
+        if self.read(|table| table.checks.contains_key(ADDRESS_FAULT)) != fault.is_some() {
+            self.set_outage(ADDRESS_FAULT, "Node Address", fault, None);
         }
+    }
+
+    /// Replaces the agent's own critical check `id`, or without a reason removes it.
+    fn set_outage(&self, id: &str, name: &str, reason: Option<&str>, kind: Option<&str>) {
         self.change(|table, at| {
-            table.remove_check(ADDRESS_FAULT);
-            if let Some(fault) = fault {
-                let check = Check {
-                    id: ADDRESS_FAULT.to_owned(),
-                    name: "Node Address".to_owned(),
-                    ..maintenance(None, fault)
+            table.remove_check(id);
+            if let Some(reason) = reason {
+                let mut check = Check {
+                    id: id.to_owned(),
+                    name: name.to_owned(),
+                    ..maintenance(None, reason)
                 };
+                if let Some(kind) = kind {
+                    kind.clone_into(&mut check.kind);
+                }
                 let origin = (Origin::Api, ApiCaller::of(TokenSetting::Agent));
                 table.set_check(check, None, origin, at);
             }

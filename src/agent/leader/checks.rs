@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join;
+use quorate_base::host::propagate_panic;
 use quorate_base::types::{MemberStatus, NodeId};
 use quorate_gossip::Gossip;
 use quorate_raft::{Freshness, Raft};
@@ -100,13 +101,9 @@ impl Checks {
     }
 
     fn record(&mut self, ended: Result<(NodeId, bool), JoinError>) {
-        match ended.map_err(JoinError::try_into_panic) {
-            Ok((node, is_gone)) => {
-                self.running.remove(&node);
-                self.found_gone.extend(is_gone.then_some(node));
-            }
-            Err(Ok(panic)) => std::panic::resume_unwind(panic),
-            Err(Err(_shutting_down)) => {}
+        if let Some((node, is_gone)) = propagate_panic(ended) {
+            self.running.remove(&node);
+            self.found_gone.extend(is_gone.then_some(node));
         }
     }
 
