@@ -72,7 +72,8 @@ impl Components {
             }
             SurvivorStep::Continue => {
                 let (status, is_on_disk) = (server.raft.status(), self.dir.path().is_some());
-                let intent = recover::Intent::alone(cluster, &status);
+                let keys = self.raft_and_stores().map(|(_, stores)| stores.keys());
+                let intent = recover::Intent::alone(cluster, &status, keys.as_ref());
                 let Some(intent) = intent.filter(|_| is_on_disk && server.bootstrap.is_held())
                 else {
                     return invalid("this server is not held, or has no data directory");

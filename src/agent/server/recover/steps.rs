@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_autojoin::bootstrap::Predecessors;
+use quorate_backup::bucket::Keys;
 use quorate_backup::recovery::{Data, Succession};
 use quorate_base::datadir::owner::Owner;
 use quorate_base::datadir::{DataDir, DataDirError};
@@ -75,15 +76,19 @@ pub(crate) struct Intent {
 
 impl Intent {
     /// The plan that makes a running server the only voter at its next start. `None` if its
-    /// configuration lacks it.
-    pub(crate) fn alone(from: ClusterId, status: &Status) -> Option<Self> {
+    /// configuration lacks it. The `keys` of its backups sign the new id.
+    pub(crate) fn alone(from: ClusterId, status: &Status, keys: Option<&Keys>) -> Option<Self> {
         let own = StoredPeer {
             id: status.id,
             peer: status.peer(status.id)?.peer.clone(),
             is_voter: true,
         };
         let last = status.last_log.or(status.snapshot);
-        Some(Self::with_one_voter(from, own, backup_name(from, last)))
+        let mut intent = Self::with_one_voter(from, own, backup_name(from, last));
+        if let Some(keys) = keys {
+            intent.to = keys.sign_id(intent.to);
+        }
+        Some(intent)
     }
 
     fn with_one_voter(from: ClusterId, own: StoredPeer, backup: String) -> Self {
