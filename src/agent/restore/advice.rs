@@ -139,7 +139,8 @@ impl<'a> Advice<'a> {
                  `quorate operator raft recover -from=URL` here."
             ),
             Cause::CopiedStore => format!(
-                "To rehearse a loss, or if this store takes the original's place, run {RECOVER} here."
+                "Run {RECOVER} here: with -drill if the original goes on, or with -move if this \
+                 store takes its place."
             ),
             Cause::BackupsMissing => "A rule of the bucket may have expired them. Start a server that \
                 has the data, or put a backup back. To start without any data, run `quorate operator \

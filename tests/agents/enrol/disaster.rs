@@ -209,6 +209,10 @@ async fn cluster_returns_within_a_minute_after_all_servers_are_terminated() {
     region.lose_servers("terminated").await;
     region.launch([4, 5, 6]).await;
     region.returns_within(Duration::from_mins(1)).await;
+    let logs: String = region.servers.iter().map(Agent::log_text).collect();
+    for code in ["other-cluster", "enrolment-refused"] {
+        assert!(!logs.contains(code), "{logs}");
+    }
     // A restored copy must not give away the token from which the backups' key comes.
     let list = format!("/v1/acl/tokens?token={}", region.token);
     let (_, tokens) = region.servers[0].get(&list).await;

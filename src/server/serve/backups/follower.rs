@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use quorate_api::backups::BackupView;
 use quorate_backup::Name;
+use quorate_backup::bucket::BucketError;
 use quorate_base::types::{Warning, WarningCode};
 use quorate_raft::Peer;
 
 use super::Backups;
 use crate::protocol::call;
-use quorate_backup::bucket::BucketError;
 
 const ASK_INTERVAL: Duration = Duration::from_secs(10);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);

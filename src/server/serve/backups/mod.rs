@@ -18,6 +18,7 @@ use futures_util::future::join_all;
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::Location;
+use quorate_backup::bucket::{Bucket, BucketError, Keys};
 use quorate_base::host::Clock;
 use quorate_base::tls::Tls;
 use quorate_base::types::ClusterId;
@@ -29,7 +30,6 @@ use quorate_raft::view::RaftView;
 use tokio::sync::watch;
 
 use crate::rpc::Pool;
-use quorate_backup::bucket::{Bucket, BucketError, Keys};
 
 /// A server's places for backups, and their keys.
 #[derive(Debug, Clone)]

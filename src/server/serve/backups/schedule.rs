@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_api::backups::Verified;
+use quorate_backup::bucket::{Bucket, BucketError};
 use quorate_backup::{Backup, Fork, Location, Manifest, Name, Position};
 use quorate_base::host::lock;
 use quorate_base::log::warn;
@@ -16,7 +17,6 @@ use super::prune::Pruner;
 use super::revocations::Revocations;
 use super::upload::{Upload, gossip_key, note_revert, position};
 use crate::serve::stopping::{draining_servers, is_ending};
-use quorate_backup::bucket::{Bucket, BucketError};
 
 /// The pause after a failure. It doubles, up to the interval.
 const RETRY_MIN: Duration = Duration::from_secs(2);

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use quorate_api::backups::{BackupAvailability, BackupView, Destination, Report, Verified};
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::bootstrap::Predecessors;
+use quorate_backup::bucket::BucketError;
 use quorate_backup::{Machine, Manifest, Name};
 use quorate_base::host::lock;
 use quorate_base::types::{RaftId, Warning, WarningCode};
@@ -15,8 +16,6 @@ use quorate_raft::Raft;
 use quorate_state::State;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-
-use quorate_backup::bucket::BucketError;
 
 /// The state of a server's backups.
 #[derive(Debug)]

@@ -4,6 +4,7 @@ use std::io;
 
 use quorate_api::archive::Archive;
 use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
+use quorate_backup::bucket::{Bucket, BucketError, Header, Keys, Label};
 use quorate_backup::stop::{LastBackup, last_backup};
 use quorate_backup::{Backup, Machine, Name, Position, Server};
 use quorate_base::host::{Hashed, propagate_panic};
@@ -13,8 +14,6 @@ use quorate_gossip::{Gossip, Key};
 use quorate_raft::{PeerStatus, Raft};
 use quorate_state::State;
 use tokio::task::spawn_blocking;
-
-use quorate_backup::bucket::{Bucket, BucketError, Header, Keys, Label};
 
 /// A state that is ready to be compared with a backup, or to become one.
 pub struct Upload {

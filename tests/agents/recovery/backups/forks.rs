@@ -192,8 +192,11 @@ async fn drill_in_a_copy_of_the_store_neither_hides_later_backups_nor_stops_prod
     site.url = format!("file://{}", site.world.path("replica").display());
     let mut drill = site.server(2);
     explains(&drill, &["restore-waiting"]).await;
+    explains(&drill, &["is a copy of the store", "-drill"]).await;
     site.replace_with(2, "-drill", &id).await;
     first_answer(&drill, "k").await;
+    let (_, lineage) = id.split_at(id.len() - 10);
+    assert!(!drill.cluster_id().await.ends_with(lineage));
     back_up(&drill, "k", "drill").await;
     drill.kill().await;
     copy(&site, "replica", "after-the-drill");
