@@ -316,9 +316,9 @@ impl StatusTracker {
 const fn doing(activity: Activity) -> (Doing, u32) {
     match activity {
         Activity::Idle => (Doing::Resting, 0),
-        Activity::Resolving { attempt, .. } => (Doing::Resolving, attempt),
-        Activity::Joining { attempt, .. } => (Doing::Joining, attempt),
-        Activity::Sleeping { attempt, .. } => (Doing::Waiting, attempt),
+        Activity::Resolving { attempt } => (Doing::Resolving, attempt),
+        Activity::Joining { attempt } => (Doing::Joining, attempt),
+        Activity::Sleeping { attempt } => (Doing::Waiting, attempt),
         Activity::Ended(_) => (Doing::Ended, 0),
     }
 }

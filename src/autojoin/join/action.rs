@@ -44,7 +44,7 @@ pub enum Action {
     },
     /// Log this notice and update the metrics.
     Notice(Notice),
-    /// Shut the agent down with an error. The engine has stopped with [`Outcome::Exhausted`].
+    /// Shut the agent down with an error. The engine has stopped.
     GiveUp,
 }
 
@@ -153,14 +153,4 @@ pub enum Waker {
     BelowFloor,
     /// An operator's request.
     Asked,
-}
-
-/// Why the engine stopped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Outcome {
-    /// The engine received a `Stop` event.
-    Told,
-    /// The agent never joined, and every `retry_join` entry is misconfigured or has run out of
-    /// attempts.
-    Exhausted,
 }

@@ -57,8 +57,6 @@ pub enum Event {
     /// The data behind a `retry_join` entry has changed since the last lookup. For example, a file
     /// of addresses was edited.
     Changed(SourceId),
-    /// The agent stops or leaves.
-    Stop,
 }
 
 /// The result of looking up the addresses of one `retry_join` entry.

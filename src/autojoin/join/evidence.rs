@@ -29,7 +29,7 @@ pub struct Evidence {
 
 /// The addresses that one `retry_join` entry resolved to. If a lookup partly fails, its result is
 /// stored next to the last complete result instead of replacing it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct Listing {
     complete: Option<BTreeSet<Address>>,
     /// The addresses returned by the latest partly failed lookup. Empty if a lookup has fully
@@ -41,14 +41,6 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub(super) const fn new() -> Self {
-        Self {
-            complete: None,
-            partial: BTreeSet::new(),
-            has_own: false,
-        }
-    }
-
     pub(super) fn note(&mut self, found: &Found) {
         let addresses = found.addresses.iter().cloned().collect();
         self.has_own = found.has_own;

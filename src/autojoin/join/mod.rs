@@ -15,7 +15,7 @@
 //!                   |   +--- refresh, LeaderLost, Isolated, BelowFloor, --+
 //!                   |        Asked, Changed
 //!                   v
-//!                Stopped: told to (from every state), or all sources exhausted
+//!                Stopped: all sources exhausted
 //!
 //!  each source:  Idle -> Resolving -> Joining -> Sleeping -> Resolving ...
 //!                           |            |
@@ -57,7 +57,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub use action::{Action, Actions, Notice, Outcome, Token, Waker, Window};
+pub use action::{Action, Actions, Notice, Token, Waker, Window};
 pub use engine::{Engine, Phase};
 pub use event::{Event, Failure, Found, Retry};
 pub use evidence::Evidence;

@@ -22,32 +22,18 @@ pub enum Cost {
     Call,
 }
 
-/// What a source is doing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+/// What a source is doing. Attempts are counted from 1 in each round of lookups.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Activity {
     /// Not started, or done for this round.
+    #[default]
     Idle,
     /// The source is being resolved.
-    Resolving {
-        /// The attempt's number, counted from 1 in each round of lookups.
-        attempt: u32,
-        /// The token of the awaited event.
-        token: Token,
-    },
+    Resolving { attempt: u32 },
     /// The agent is trying to join the addresses that the source listed.
-    Joining {
-        /// The attempt's number, counted from 1 in each round of lookups.
-        attempt: u32,
-        /// The token of the awaited event.
-        token: Token,
-    },
-    /// The source waits for its next attempt.
-    Sleeping {
-        /// The number of the attempt that was made last.
-        attempt: u32,
-        /// The token of the awaited event.
-        token: Token,
-    },
+    Joining { attempt: u32 },
+    /// The source waits for the attempt after this one.
+    Sleeping { attempt: u32 },
     /// The source is not tried again.
     Ended(Ended),
 }
@@ -90,13 +76,13 @@ pub struct Source {
 }
 
 impl Source {
-    pub(super) const fn new(id: SourceId, cost: Cost, fast_retries_left: u32) -> Self {
+    pub(super) fn new(id: SourceId, cost: Cost, fast_retries_left: u32) -> Self {
         Self {
             id,
             cost,
             activity: Activity::Idle,
             last_failure: None,
-            listing: Listing::new(),
+            listing: Listing::default(),
             fast_retries_left,
             last_fast_retry: 0,
             polls: false,
@@ -128,7 +114,7 @@ impl Source {
     /// Whether the source was queried, and its addresses were tried, at least once.
     pub const fn was_tried(&self) -> bool {
         match self.activity {
-            Activity::Resolving { attempt, .. } | Activity::Joining { attempt, .. } => attempt > 1,
+            Activity::Resolving { attempt } | Activity::Joining { attempt } => attempt > 1,
             Activity::Sleeping { .. } | Activity::Ended(_) => true,
             Activity::Idle => {
                 let has_listed = self.listing.is_complete() || self.listing.has_own();
@@ -139,7 +125,7 @@ impl Source {
 
     /// Returns the token that identifies the latest attempt to join through this `retry_join`
     /// entry.
-    pub(super) const fn token(&self) -> Token {
+    pub const fn token(&self) -> Token {
         self.token
     }
 
@@ -152,7 +138,7 @@ impl Source {
         if attempt == 1 {
             self.last_fast_retry = 0;
         }
-        self.activity = Activity::Resolving { attempt, token };
+        self.activity = Activity::Resolving { attempt };
         Action::Resolve {
             source: self.id,
             token,
@@ -165,7 +151,7 @@ impl Source {
         self.token = self.token.next();
         let token = self.token;
         self.was_put_off = true;
-        self.activity = Activity::Sleeping { attempt, token };
+        self.activity = Activity::Sleeping { attempt };
         Action::Sleep { token, window }
     }
 
@@ -212,7 +198,7 @@ impl Source {
     pub(super) const fn is_on_first_attempt(&self) -> bool {
         matches!(
             self.activity,
-            Activity::Resolving { attempt: 1, .. } | Activity::Joining { attempt: 1, .. }
+            Activity::Resolving { attempt: 1 } | Activity::Joining { attempt: 1 }
         )
     }
 

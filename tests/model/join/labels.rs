@@ -1,11 +1,11 @@
 //! Coverage labels. Each must occur in some run, or the properties could hold vacuously.
 
-use quorate_autojoin::join::{Action, Activity, Ended, Notice, Outcome, Phase, Source, Waker};
+use quorate_autojoin::join::{Action, Activity, Ended, Notice, Phase, Reason, Source, Waker};
 
 use super::world::World;
 
 /// The labels that at least one run must cover.
-pub(super) const EXPECTED: [&str; 30] = [
+pub(super) const EXPECTED: [&str; 27] = [
     "activity idle",
     "activity resolving",
     "activity joining",
@@ -29,13 +29,10 @@ pub(super) const EXPECTED: [&str; 30] = [
     "notice woken by floor",
     "notice woken by operator",
     "notice woken by a change",
-    "looking",
     "only-self",
     "source-misconfigured",
     "discovery-failed",
     "peers-unreachable",
-    "no-leader",
-    "no reason",
 ];
 
 /// The labels that a step covers.
@@ -52,13 +49,12 @@ pub(super) fn state(world: &World) -> impl Iterator<Item = &'static str> {
         Phase::New => "phase new",
         Phase::Seeking => "phase seeking",
         Phase::Resting { .. } => "phase resting",
-        Phase::Stopped(Outcome::Told) => "outcome told",
-        Phase::Stopped(Outcome::Exhausted) => "outcome exhausted",
+        Phase::Stopped => "outcome exhausted",
     };
-    let reason = world.engine.reason();
-    let reason = reason.map_or("no reason", |reason| reason.code());
-    let activities = world.engine.sources().iter().map(activity_label);
-    activities.chain([phase, reason])
+    let sources = world.engine.sources();
+    let reasons = sources.iter().filter_map(Source::last_failure);
+    let activities = sources.iter().map(activity_label);
+    activities.chain(reasons.map(Reason::code)).chain([phase])
 }
 
 const fn notice_label(notice: Notice) -> &'static str {

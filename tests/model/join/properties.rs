@@ -1,8 +1,6 @@
 //! The join engine's safety and liveness properties.
 
-use quorate_autojoin::join::{
-    Action, Activity, Ended, Event, Notice, Outcome, Phase, Source, Token,
-};
+use quorate_autojoin::join::{Action, Activity, Ended, Event, Notice, Phase, Source, Token};
 use quorate_base::types::Address;
 
 use super::answer::{Contact, address, event};
@@ -27,7 +25,7 @@ pub(super) fn check_move(before: &World, step: &Step, after: &World, done: &[Act
 /// Checks a state that was not seen before.
 pub(super) fn check_state(world: &World, tokens: &[Token]) -> Verdict {
     what_is_over_has_no_effect(world, tokens)?;
-    stop_stops(world)?;
+    end_is_final(world)?;
     rest_is_earned(world)?;
     awaited_work_can_be_answered(world)?;
     nothing_is_left_undone(world)?;
@@ -62,26 +60,23 @@ fn what_is_over_has_no_effect(world: &World, tokens: &[Token]) -> Verdict {
     Ok(())
 }
 
-/// The engine can be stopped at any time, and then does nothing more.
-fn stop_stops(world: &World) -> Verdict {
-    let (stopped, done) = world.engine.clone().handle(Event::Stop);
-    let was_stopped = matches!(world.engine.phase(), Phase::Stopped(_));
-    let is_told = stopped.phase() == Phase::Stopped(Outcome::Told);
-    holds(
-        (is_told || was_stopped) && done.is_empty(),
-        "was not stopped",
-    )?;
+/// An engine that has given up does nothing more.
+fn end_is_final(world: &World) -> Verdict {
+    let stopped = &world.engine;
+    if stopped.phase() != Phase::Stopped {
+        return Ok(());
+    }
     for step in world.steps() {
         let (engine, done) = stopped.clone().handle(event(&step));
         holds(
-            engine == stopped && done.is_empty(),
+            engine == *stopped && done.is_empty(),
             "goes on after the end",
         )?;
     }
     Ok(())
 }
 
-/// A resting engine reacts only to the refresh, an alarm, an operator or a stop.
+/// A resting engine reacts only to the refresh, an alarm or an operator.
 fn rest_is_left_for_a_reason(
     before: &World,
     step: &Step,
@@ -95,7 +90,7 @@ fn rest_is_left_for_a_reason(
         Step::Wake(work) => work.token == token,
         Step::Happen(event) => matches!(
             event,
-            Event::LeaderLost | Event::Isolated | Event::BelowFloor | Event::Asked | Event::Stop
+            Event::LeaderLost | Event::Isolated | Event::BelowFloor | Event::Asked
         ),
         Step::Resolve(..) | Step::Join(..) => false,
     };
@@ -139,7 +134,7 @@ fn giving_up_is_justified(after: &World, done: &[Action]) -> Verdict {
     let all_ended = after.engine.sources().iter().all(is_ended);
     let justified = after.retry_max.is_some() && !after.was_joined && all_ended;
     holds(justified, "gave up without need")?;
-    let is_stopped = after.engine.phase() == Phase::Stopped(Outcome::Exhausted);
+    let is_stopped = after.engine.phase() == Phase::Stopped;
     holds(is_stopped, "gave up and went on")
 }
 
@@ -176,14 +171,11 @@ fn attempts_are_limited(before: &World, after: &World) -> Verdict {
 /// answer.
 fn awaited_work_can_be_answered(after: &World) -> Verdict {
     for (place, source) in after.engine.sources().iter().enumerate() {
-        let awaited = match source.activity() {
-            Activity::Resolving { token, .. }
-            | Activity::Joining { token, .. }
-            | Activity::Sleeping { token, .. } => token,
-            Activity::Idle | Activity::Ended(_) => continue,
-        };
+        if matches!(source.activity(), Activity::Idle | Activity::Ended(_)) {
+            continue;
+        }
         let newest = after.newest.get(place).copied().flatten();
-        let can = newest.is_some_and(|work| work.token == awaited);
+        let can = newest.is_some_and(|work| work.token == source.token());
         holds(can, "waits for work that was not asked for")?;
     }
     if let Phase::Resting { token } = after.engine.phase() {
@@ -242,7 +234,7 @@ fn a_kind_world_brings_rest(after: &World) -> Verdict {
     let mut world = after.clone();
     for _ in 0..KIND_MOVES {
         match world.engine.phase() {
-            Phase::Resting { .. } | Phase::Stopped(_) => return Ok(()),
+            Phase::Resting { .. } | Phase::Stopped => return Ok(()),
             Phase::New | Phase::Seeking => {}
         }
         let step = world.kind_step().unwrap_or(Step::Happen(Event::Met));

@@ -27,19 +27,9 @@ impl Engine {
         answer: Result<Found, Failure>,
         actions: &mut Actions,
     ) {
-        let Some((id, source)) = self.source_of(token) else {
+        let Some((id, Activity::Resolving { attempt })) = self.awaiting(token) else {
             return;
         };
-        let Activity::Resolving {
-            attempt,
-            token: awaited,
-        } = source.activity
-        else {
-            return;
-        };
-        if awaited != token {
-            return;
-        }
         match answer {
             Ok(found) => self.on_addresses(id, attempt, found, actions),
             Err(failure) => self.fail(id, attempt, failure, actions),
@@ -76,7 +66,7 @@ impl Engine {
                 .last_failure
                 .take_if(|reason| attempt == 1 && LOOKUP_FAILURES.contains(reason));
             let token = source.token();
-            source.activity = Activity::Joining { attempt, token };
+            source.activity = Activity::Joining { attempt };
             actions.push(Action::Join {
                 source: id,
                 token,
@@ -101,7 +91,7 @@ impl Engine {
         own: Vec<Address>,
         actions: &mut Actions,
     ) {
-        let Some((id, attempt)) = self.joining(token) else {
+        let Some((id, Activity::Joining { attempt })) = self.awaiting(token) else {
             return;
         };
         if let (Some(source), false) = (self.source_mut(id), own.is_empty()) {
@@ -128,20 +118,14 @@ impl Engine {
     }
 
     pub(super) fn on_join_failed(&mut self, token: Token, failure: Failure, actions: &mut Actions) {
-        if let Some((id, attempt)) = self.joining(token) {
+        if let Some((id, Activity::Joining { attempt })) = self.awaiting(token) {
             self.fail(id, attempt, failure, actions);
         }
     }
 
     pub(super) fn on_woke(&mut self, token: Token, actions: &mut Actions) {
-        let Some((_, source)) = self.source_of(token) else {
-            return;
-        };
-        if let Activity::Sleeping {
-            attempt,
-            token: awaited,
-        } = source.activity
-            && awaited == token
+        if let Some((id, Activity::Sleeping { attempt })) = self.awaiting(token)
+            && let Some(source) = self.source_mut(id)
         {
             actions.push(source.resolve(attempt.saturating_add(1)));
         }
@@ -211,27 +195,15 @@ impl Engine {
         }
         let window = budget.map_or(window, |budget| budget.stretch(window));
         let token = source.token();
-        source.activity = Activity::Sleeping { attempt, token };
+        source.activity = Activity::Sleeping { attempt };
         actions.push(Action::Sleep { token, window });
     }
 
-    /// Looks for a join in progress that was started with `token`. Returns the id of its
-    /// `retry_join` entry and its attempt number.
-    fn joining(&mut self, token: Token) -> Option<(SourceId, u32)> {
-        let (id, source) = self.source_of(token)?;
-        let Activity::Joining {
-            attempt,
-            token: awaited,
-        } = source.activity
-        else {
-            return None;
-        };
-        (awaited == token).then_some((id, attempt))
-    }
-
-    fn source_of(&mut self, token: Token) -> Option<(SourceId, &mut Source)> {
+    /// The source whose latest attempt has this token, and what it is doing.
+    fn awaiting(&self, token: Token) -> Option<(SourceId, Activity)> {
         let id = token.source()?;
-        Some((id, self.source_mut(id)?))
+        let source = self.sources.get(usize::from(id.0))?;
+        (source.token() == token).then_some((id, source.activity))
     }
 
     fn source_mut(&mut self, id: SourceId) -> Option<&mut Source> {

@@ -1,4 +1,4 @@
-//! The retry-join state machine. Its entry point handles every pair of phase and event explicitly.
+//! The retry-join state machine.
 //!
 //! The `round` module begins and ends rounds of lookups across the join sources. The `attempt`
 //! module takes a single source through one lookup and join.
@@ -9,8 +9,7 @@ mod round;
 use super::budget::Budget;
 use super::evidence::Contacts;
 use super::{
-    Actions, Activity, Cost, Event, Evidence, Outcome, Policy, Reason, Source, SourceId, Token,
-    Waker, backoff,
+    Actions, Activity, Cost, Event, Evidence, Policy, Source, SourceId, Token, Waker, backoff,
 };
 
 /// The retry-join state machine. See the [module documentation](crate::join) for how to drive it.
@@ -50,8 +49,9 @@ pub enum Phase {
         /// The token of the pending refresh timer.
         token: Token,
     },
-    /// The engine has stopped and ignores all events.
-    Stopped(Outcome),
+    /// The agent never joined, and every `retry_join` entry is misconfigured or has run out of
+    /// attempts. The engine ignores all events.
+    Stopped,
 }
 
 impl Engine {
@@ -111,7 +111,7 @@ impl Engine {
             && self.phase == Phase::Seeking
         {
             for source in &mut self.sources {
-                if let Activity::Sleeping { attempt, .. } = source.activity {
+                if let Activity::Sleeping { attempt } = source.activity {
                     let window = budget.before_first(source);
                     actions.push(source.put_off(attempt, window));
                 }
@@ -129,11 +129,9 @@ impl Engine {
     #[must_use]
     pub fn handle(mut self, event: Event) -> (Self, Actions) {
         let mut actions = Actions::new();
-        match self.phase {
-            Phase::New => self.when_new(&event, &mut actions),
-            Phase::Seeking => self.when_seeking(event, &mut actions),
-            Phase::Resting { token } => self.when_resting(token, &event, &mut actions),
-            Phase::Stopped(_) => {}
+        if self.phase != Phase::Stopped {
+            self.apply(event, &mut actions);
+            self.update_phase(&mut actions);
         }
         (self, actions)
     }
@@ -148,29 +146,6 @@ impl Engine {
         &self.sources
     }
 
-    /// Returns why the agent is still searching for a cluster, or `None` if it is no longer
-    /// searching. If several `retry_join` entries failed, the reason comes from the first of them.
-    /// [`Engine::sources`] has the other failures.
-    pub fn reason(&self) -> Option<Reason> {
-        match self.phase {
-            Phase::Resting { .. } | Phase::Stopped(_) => return None,
-            Phase::New | Phase::Seeking => {}
-        }
-        if self.is_joined {
-            let reason = if self.is_leader_known {
-                Reason::Looking
-            } else {
-                Reason::NoLeader
-            };
-            return Some(reason);
-        }
-        if self.sources.is_empty() {
-            return Some(Reason::NoSources);
-        }
-        let failure = self.sources.iter().find_map(Source::last_failure);
-        Some(failure.unwrap_or(Reason::Looking))
-    }
-
     /// Returns, for each `retry_join` entry, the addresses that it resolved to and which of those
     /// this agent has joined.
     pub fn evidence(&self) -> Vec<Evidence> {
@@ -180,31 +155,6 @@ impl Engine {
             .collect()
     }
 
-    fn when_new(&mut self, event: &Event, actions: &mut Actions) {
-        match event {
-            Event::Started => {
-                self.phase = Phase::Seeking;
-                self.begin_all(actions);
-                if let Some(budget) = &mut self.budget {
-                    budget.has_stored = false;
-                }
-                self.update_phase(actions);
-            }
-            Event::LeaderKnown => self.note_leader(),
-            Event::LeaderLost => self.is_leader_known = false,
-            Event::Met => self.note_joined(actions),
-            Event::Isolated => self.is_joined = false,
-            Event::Stop => self.phase = Phase::Stopped(Outcome::Told),
-            Event::Resolved { .. }
-            | Event::Joined { .. }
-            | Event::JoinFailed { .. }
-            | Event::Woke(_)
-            | Event::BelowFloor
-            | Event::Asked
-            | Event::Changed(_) => {}
-        }
-    }
-
     fn note_leader(&mut self) {
         self.is_leader_known = true;
         for source in &mut self.sources {
@@ -212,8 +162,18 @@ impl Engine {
         }
     }
 
-    fn when_seeking(&mut self, event: Event, actions: &mut Actions) {
+    fn start(&mut self, actions: &mut Actions) {
+        self.phase = Phase::Seeking;
+        self.begin_all(actions);
+        if let Some(budget) = &mut self.budget {
+            budget.has_stored = false;
+        }
+    }
+
+    fn apply(&mut self, event: Event, actions: &mut Actions) {
         match event {
+            Event::Started if self.phase == Phase::New => self.start(actions),
+            Event::Started => {}
             Event::Resolved { token, answer } => self.on_resolved(token, answer, actions),
             Event::Joined {
                 token,
@@ -221,6 +181,7 @@ impl Engine {
                 own,
             } => self.on_joined(token, reached, own, actions),
             Event::JoinFailed { token, failure } => self.on_join_failed(token, failure, actions),
+            Event::Woke(token) if self.phase == (Phase::Resting { token }) => self.refresh(actions),
             Event::Woke(token) => self.on_woke(token, actions),
             Event::LeaderKnown => self.note_leader(),
             Event::LeaderLost => {
@@ -237,35 +198,6 @@ impl Engine {
             Event::BelowFloor => self.wake(Waker::BelowFloor, actions),
             Event::Asked => self.wake(Waker::Asked, actions),
             Event::Changed(source) => self.on_changed(source, actions),
-            Event::Stop => self.phase = Phase::Stopped(Outcome::Told),
-            Event::Started => {}
         }
-        self.update_phase(actions);
-    }
-
-    fn when_resting(&mut self, refresh: Token, event: &Event, actions: &mut Actions) {
-        match event {
-            Event::Woke(token) if *token == refresh => self.refresh(actions),
-            Event::LeaderLost => {
-                self.is_leader_known = false;
-                self.wake(Waker::LeaderLost, actions);
-            }
-            Event::Isolated => {
-                self.is_joined = false;
-                self.wake(Waker::Isolated, actions);
-            }
-            Event::BelowFloor => self.wake(Waker::BelowFloor, actions),
-            Event::Asked => self.wake(Waker::Asked, actions),
-            Event::Changed(source) => self.on_changed(*source, actions),
-            Event::Stop => self.phase = Phase::Stopped(Outcome::Told),
-            Event::Started
-            | Event::Resolved { .. }
-            | Event::Joined { .. }
-            | Event::JoinFailed { .. }
-            | Event::Woke(_)
-            | Event::LeaderKnown
-            | Event::Met => {}
-        }
-        self.update_phase(actions);
     }
 }

@@ -4,7 +4,7 @@
 //! joined and knows a leader, unless the agent gives up first.
 
 use super::super::{
-    Action, Actions, Activity, Cost, Ended, Notice, Outcome, Source, SourceId, Waker, backoff,
+    Action, Actions, Activity, Cost, Ended, Notice, Source, SourceId, Waker, backoff,
 };
 use super::{Engine, Phase};
 
@@ -12,6 +12,9 @@ impl Engine {
     /// Looks up all `retry_join` entries again, without interrupting attempts that are already
     /// running.
     pub(super) fn wake(&mut self, waker: Waker, actions: &mut Actions) {
+        if self.phase == Phase::New {
+            return;
+        }
         self.phase = Phase::Seeking;
         if waker == Waker::BelowFloor && self.budget.is_some() {
             // A client's floor is one server.
@@ -61,7 +64,7 @@ impl Engine {
     /// running.
     pub(super) fn on_changed(&mut self, id: SourceId, actions: &mut Actions) {
         let index = usize::from(id.0);
-        if self.sources.get(index).is_some_and(Source::is_startable) {
+        if self.phase != Phase::New && self.sources.get(index).is_some_and(Source::is_startable) {
             self.phase = Phase::Seeking;
             actions.push(Action::Notice(Notice::Woken(Waker::Changed(id))));
             self.begin(index, actions);
@@ -111,7 +114,7 @@ impl Engine {
                 self.rest(actions);
             }
         } else if self.should_give_up() {
-            self.phase = Phase::Stopped(Outcome::Exhausted);
+            self.phase = Phase::Stopped;
             actions.push(Action::GiveUp);
         }
     }

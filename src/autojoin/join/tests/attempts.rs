@@ -101,7 +101,7 @@ fn join_without_a_leader_is_repeated_with_backoff() {
         count: 1,
     };
     assert_eq!(done, [Action::Notice(notice), sleep(work(A, 2), 0, 500)]);
-    assert_eq!(engine.reason(), Some(Reason::NoLeader));
+    assert_eq!(engine.phase(), Phase::Seeking);
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn empty_result_fails_with_reason() {
             sleep(work(A, 1), 0, 250),
         ];
         assert_eq!(done, expected);
-        assert_eq!(engine.reason(), Some(reason));
+        assert_eq!(engine.sources()[0].last_failure(), Some(reason));
     }
 }
 
@@ -209,7 +209,7 @@ fn retry_max_allows_one_more_attempt() {
         };
         let expected = [Action::Notice(notice), Action::GiveUp];
         assert_eq!(done, expected);
-        assert_eq!(engine.phase(), Phase::Stopped(Outcome::Exhausted));
+        assert_eq!(engine.phase(), Phase::Stopped);
     }
 }
 
@@ -239,7 +239,7 @@ fn engine_gives_up_only_when_every_source_has_ended() {
     let (engine, _, _) = exhaust(start, A, backoff_failure);
     assert_eq!(engine.phase(), Phase::Seeking);
     let (engine, done) = engine.handle(unresolved(work(B, 1), Retry::Never));
-    assert_eq!(engine.phase(), Phase::Stopped(Outcome::Exhausted));
+    assert_eq!(engine.phase(), Phase::Stopped);
     assert_eq!(done.last(), Some(&Action::GiveUp));
 }
 
@@ -293,9 +293,5 @@ fn source_listing_local_agent_is_never_exhausted() {
         engine,
         [found(work(A, 5), &["10.0.0.1"]), join_failed(work(A, 5))],
     );
-    assert_eq!(
-        engine.phase(),
-        Phase::Stopped(Outcome::Exhausted),
-        "{done:?}"
-    );
+    assert_eq!(engine.phase(), Phase::Stopped, "{done:?}");
 }

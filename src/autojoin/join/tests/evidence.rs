@@ -134,27 +134,6 @@ fn reached_address_is_shared_between_sources() {
 }
 
 #[test]
-fn reason_follows_engine_state() {
-    let looking = after(engine(&[Cost::Call], 0), [Event::Started]);
-    let refused = after(looking.clone(), [unresolved(work(A, 1), Retry::Backoff)]);
-    let rows = [
-        (looking, Some(Reason::Looking)),
-        (refused, Some(Reason::DiscoveryFailed)),
-        (waiting_for_a_leader(), Some(Reason::NoLeader)),
-        (resting(), None),
-        (after(resting(), [Event::Asked]), Some(Reason::Looking)),
-        (
-            after(resting(), [Event::LeaderLost]),
-            Some(Reason::NoLeader),
-        ),
-        (after(resting(), [Event::Stop]), None),
-    ];
-    for (engine, reason) in rows {
-        assert_eq!(engine.reason(), reason, "{engine:?}");
-    }
-}
-
-#[test]
 fn join_clears_the_reason_of_its_source() {
     let start = after(engine(&[Cost::Call], 0), [Event::Started]);
     let failed = after(start, [unresolved(work(A, 1), Retry::Backoff)]);

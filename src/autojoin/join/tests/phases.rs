@@ -6,7 +6,7 @@ use super::*;
 type Cell = (Event, Phase, Actions);
 
 /// Every event, in the order in which the tables have them. The answers carry the token.
-fn every_event(token: Token) -> [Event; 13] {
+fn every_event(token: Token) -> [Event; 12] {
     [
         Event::Started,
         found(token, &["10.0.0.1"]),
@@ -20,7 +20,6 @@ fn every_event(token: Token) -> [Event; 13] {
         Event::BelowFloor,
         Event::Asked,
         Event::Changed(A),
-        Event::Stop,
     ]
 }
 
@@ -47,14 +46,9 @@ fn check_only(start: &Engine, token: Token, cells: Vec<Cell>) {
     check(start, cells);
 }
 
-const STOPPED: Phase = Phase::Stopped(Outcome::Told);
-
 #[test]
 fn new_engine_waits_for_start() {
-    let cells = vec![
-        (Event::Started, Phase::Seeking, vec![resolve(A, 1)]),
-        (Event::Stop, STOPPED, NOTHING),
-    ];
+    let cells = vec![(Event::Started, Phase::Seeking, vec![resolve(A, 1)])];
     check_only(&engine(&[Cost::Call], 0), work(A, 1), cells);
 }
 
@@ -98,7 +92,6 @@ fn resolving_source_ignores_other_events() {
             vec![woken(Waker::BelowFloor)],
         ),
         (Event::Asked, Phase::Seeking, vec![woken(Waker::Asked)]),
-        (Event::Stop, STOPPED, NOTHING),
     ];
     check_only(&start, work(A, 1), cells);
 }
@@ -117,7 +110,6 @@ fn joined_source_awaits_leader_and_can_be_woken() {
         (Event::BelowFloor, Phase::Seeking, again(Waker::BelowFloor)),
         (Event::Asked, Phase::Seeking, again(Waker::Asked)),
         (Event::Changed(A), Phase::Seeking, again(Waker::Changed(A))),
-        (Event::Stop, STOPPED, NOTHING),
     ];
     check_only(&waiting_for_a_leader(), work(A, 1), cells);
 }
@@ -136,7 +128,6 @@ fn resting_engine_wakes_on_refresh_and_alarms() {
         cell(Event::BelowFloor, Waker::BelowFloor),
         cell(Event::Asked, Waker::Asked),
         cell(Event::Changed(A), Waker::Changed(A)),
-        (Event::Stop, STOPPED, NOTHING),
     ];
     check_only(&resting(), refresh(1), cells);
 }
@@ -154,7 +145,9 @@ fn resting_engine_ignores_stale_events() {
 
 #[test]
 fn stopped_engine_does_nothing() {
-    let stopped = after(resting(), [Event::Stop]);
+    let events = [Event::Started, unresolved(work(A, 1), Retry::Never)];
+    let stopped = after(engine(&[Cost::Call], 1), events);
+    assert_eq!(stopped.phase(), Phase::Stopped);
     for event in every_event(refresh(1))
         .into_iter()
         .chain(every_event(work(A, 1)))
@@ -304,7 +297,6 @@ fn engine_without_sources_rests_when_others_joined_it() {
 fn engine_without_sources_never_gives_up() {
     let (engine, done) = last(engine(&[], 1), [Event::Started]);
     assert_eq!((engine.phase(), done), (Phase::Seeking, NOTHING));
-    assert_eq!(engine.reason(), Some(Reason::NoSources));
 }
 
 #[test]
@@ -331,6 +323,6 @@ fn failed_lookup_of_an_earlier_search_is_no_reason_once_addresses_are_found() {
         let earlier = [Event::Started, failed, Event::Met, Event::LeaderKnown];
         let later = [Event::Isolated, found(work(A, 2), &["10.0.0.1"])];
         let engine = after(after(engine(&[Cost::Call], 0), earlier), later);
-        assert_eq!(engine.reason(), Some(Reason::Looking));
+        assert_eq!(engine.sources()[0].last_failure(), None);
     }
 }
