@@ -12,7 +12,8 @@ use quorate_gossip::Roster;
 use quorate_gossip::members::{alive, other_servers};
 use tokio::time::Instant;
 
-use super::{Entry, JoinDriver};
+use super::JoinDriver;
+use super::lookup::Source;
 use crate::membership::conflicts::ambiguity;
 
 /// After this long without a leader, the agent looks for other agents again, for example through
@@ -22,8 +23,8 @@ const LEADERLESS: Duration = Duration::from_secs(10);
 impl JoinDriver {
     /// Filters the addresses saved by the previous run, so that the agent does not contact members
     /// that have left. Any other kind of `entry` is returned unchanged.
-    pub(super) fn without_left_members(&self, entry: Option<Entry>) -> Option<Entry> {
-        let Some(Entry::Remembered(peers)) = entry else {
+    pub(super) fn without_left_members(&self, entry: Source) -> Source {
+        let Source::Remembered(mut peers) = entry else {
             return entry;
         };
         let members = self.inputs.gossip.members();
@@ -34,9 +35,8 @@ impl JoinDriver {
             here.next_back()
                 .is_some_and(|member| member.status == MemberStatus::Left)
         };
-        Some(Entry::Remembered(
-            peers.into_iter().filter(|addr| !has_left(addr)).collect(),
-        ))
+        peers.retain(|addr| !has_left(addr));
+        Source::Remembered(peers)
     }
 
     /// Addresses at which this agent itself is reached.

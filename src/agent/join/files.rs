@@ -57,9 +57,9 @@ impl Files {
 
     /// Records the hosts that were read from `source` for a join attempt. Later polls compare
     /// against them to detect an edited file.
-    pub(super) fn note(&mut self, source: SourceId, hosts: HostList) {
+    pub(super) fn note(&mut self, source: SourceId, hosts: &HostList) {
         if let Some(contents) = self.contents.get_mut(&source) {
-            *contents = Some(hosts);
+            *contents = Some(hosts.clone());
         }
     }
 

@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
-use quorate_autojoin::join::{Ended, Notice, Waker};
+use quorate_autojoin::join::{Ended, Notice, SourceId, Waker};
 use quorate_base::log::{debug, error, info, warn};
 use quorate_base::types::{Reason, chain};
 use quorate_gossip::JoinReport;
 
-use super::{Sources, StatusTracker};
+use super::{SourceStatus, Sources};
 
 /// Logged once at the start.
 pub(super) fn start(sources: &Sources) {
@@ -20,11 +20,12 @@ pub(super) fn start(sources: &Sources) {
 /// Logs a progress notice from the join state machine. The first failure of a `retry_join` entry is
 /// logged as a warning. Failed retries are logged at debug level, and so is an entry that names only
 /// this agent, because servers usually share one list.
-pub(super) fn notice(sources: &Sources, tracker: &StatusTracker, notice: Notice) {
-    let name = |source| sources.name(source);
+pub(super) fn notice(statuses: &[SourceStatus], notice: Notice) {
+    let status = |source: SourceId| statuses.get(usize::from(source.0));
+    let name = |source| status(source).map_or("", |status| status.name.as_str());
     // Omit an empty error from the log line. The error is empty if a `retry_join` entry found only
     // this agent's own address.
-    let detail = |source| Some(tracker.error(source)).filter(|error| !error.is_empty());
+    let detail = |source| Some(status(source)?.error.as_str()).filter(|error| !error.is_empty());
     match notice {
         Notice::Resolved {
             source,

@@ -26,15 +26,13 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::join::{
     Action, Actions, Engine, Event, Notice, Phase, Policy, SourceId, Token, Window,
 };
-use quorate_autojoin::why::{Listing, LookupNotes, Refused};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Host;
 use quorate_base::log::{error, warn};
-use quorate_base::types::{Address, FleetInterval, NodeId, chain};
+use quorate_base::types::{Address, FleetInterval, chain};
 use quorate_config::Config;
 use quorate_enrol::Joiner;
 use quorate_gossip::{Gossip, Roster};
@@ -45,19 +43,19 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::error::End;
 use crate::membership::cluster_id::Membership;
-use crate::membership::evidence::{Evidence, Instances};
+use crate::membership::evidence::Evidence;
 use crate::peers::ServerReason;
 use crate::server::admission::ServerAdmission;
 use crate::tasks::publish;
-use lookup::{HostList, Lookup};
+use lookup::{Listed, Lookup, Unresolved};
 
 use files::Files;
 pub(crate) use log::failures;
 pub(crate) use lookup::announce::Announcement;
 use memory::StoredAddresses;
-pub(crate) use sources::{Entry, Sources};
-use status::StatusTracker;
+pub(crate) use sources::Sources;
 pub(crate) use status::{SourceStatus, provider_lacking_self};
+use work::JoinOutcome;
 pub(crate) use work::enrol_and_join;
 
 /// An agent that has joined repeats a lookup that it warns about, so that the warning ends soon after its
@@ -97,39 +95,11 @@ struct Done {
     detail: Option<(SourceId, Detail)>,
 }
 
-/// An update to a join source's status after a lookup or join. A field that is `None` keeps its
-/// previous value.
-#[derive(Default)]
-struct Detail {
-    /// The error message, including its causes.
-    error: Option<String>,
-    /// Addresses that responded and refused the join.
-    refused: Option<Vec<Refused>>,
-    /// A successful lookup, summarised for the status report.
-    listing: Option<Listing>,
-    notes: Option<LookupNotes>,
-    /// The hosts and ports that the source listed, before names were resolved.
-    hosts: Option<HostList>,
-    /// Whether that lookup has read only a part of a provider's list.
-    is_partial: bool,
-    /// The machines that the source described.
-    machines: Option<BTreeSet<Addresses>>,
-    /// The machines of that lookup that run, or may run again.
-    instances: Instances,
-    /// The addresses of a join attempt that has ended.
-    tried: Vec<SocketAddr>,
-    /// The agents that have answered at those.
-    contacted: Vec<NodeId>,
-    /// Addresses that accepted no connection.
-    silent: Option<Vec<SocketAddr>>,
-    /// Addresses that accepted a connection, but did not speak the gossip protocol.
-    foreign: Option<Vec<SocketAddr>>,
-    /// Addresses that have neither accepted nor refused a connection.
-    timed_out: Option<Vec<SocketAddr>>,
-    /// Whether a pause ended because a listed address began to accept connections.
-    has_answered: bool,
-    /// When the leader has asked this client to try its enrolment again.
-    retry_after: Option<Duration>,
+enum Detail {
+    Lookup(Result<Listed, Unresolved>),
+    Join(JoinOutcome),
+    /// A pause has ended because a listed address began to accept connections.
+    Answered,
 }
 
 /// Joins other agents, and looks for them again whenever needed, until the agent stops.
@@ -142,7 +112,8 @@ pub(crate) struct JoinDriver {
     files: Files,
     /// See [`ServerAdmission::keeps_out`].
     keeps_out: watch::Receiver<bool>,
-    tracker: StatusTracker,
+    /// By [`SourceId`].
+    statuses: Vec<SourceStatus>,
     source_statuses: watch::Sender<Vec<SourceStatus>>,
     /// The address sources, such as `retry_join` entries, that have led to a successful join. Only
     /// each source's first success is logged.
@@ -154,7 +125,7 @@ pub(crate) struct JoinDriver {
     was_alone: bool,
     servers_before: usize,
     memory: StoredAddresses,
-    /// The [`Detail::retry_after`] of the result that is being handled. It replaces the backoff.
+    /// The [`JoinOutcome::retry_after`] of the result that is being handled. It replaces the backoff.
     retry_after: Option<Duration>,
     /// When to repeat the lookups that the agent warns about, and how often it has done so.
     recheck_at: Option<Instant>,
@@ -207,10 +178,10 @@ impl JoinDriver {
             keeps_out: (inputs.admission.as_ref())
                 .map_or_else(|| watch::channel(false).1, |it| it.keeps_out()),
             files: Files::new(&inputs.lookup, sources.of_files()),
+            statuses: sources.initial_status(),
             sources,
             evidence,
             work: FuturesUnordered::new(),
-            tracker: StatusTracker::default(),
             source_statuses,
             joined: BTreeSet::new(),
             tried: BTreeSet::new(),
@@ -243,8 +214,9 @@ impl JoinDriver {
                 .min();
             tokio::select! {
                 Some(done) = self.work.next() => {
-                    self.note(done.detail);
-                    self.tracker.note_lookup(&done.event);
+                    if let Some((source, detail)) = done.detail {
+                        self.note(source, detail);
+                    }
                     self.handle(done.event);
                     self.check_fleet(&self.inputs.gossip.roster());
                 }
@@ -279,28 +251,39 @@ impl JoinDriver {
         }
     }
 
-    fn note(&mut self, detail: Option<(SourceId, Detail)>) {
-        if let Some((source, mut detail)) = detail {
-            if let Some(hosts) = detail.hosts.take() {
-                self.files.note(source, hosts);
+    fn note(&mut self, source: SourceId, detail: Detail) {
+        let Some(status) = self.statuses.get_mut(usize::from(source.0)) else {
+            return;
+        };
+        self.retry_after = None;
+        match detail {
+            Detail::Lookup(Ok(listed)) => {
+                self.files.note(source, &listed.hosts);
+                status.note_listed(listed);
             }
-            self.retry_after = detail.retry_after;
-            self.tried.extend(&detail.tried);
-            // Any member may be among the stored addresses, so those vouch for nobody.
-            if let Some(admission) = &self.inputs.admission
-                && !self.sources.is_stored(source)
-            {
-                admission.admit(&detail.contacted);
+            Detail::Lookup(Err(unresolved)) => status.note_unresolved(unresolved),
+            Detail::Join(outcome) => {
+                self.retry_after = outcome.retry_after;
+                self.tried.extend(&outcome.tried);
+                // Any member may be among the stored addresses, so those vouch for nobody.
+                if let Some(admission) = &self.inputs.admission
+                    && !self.sources.is_stored(source)
+                {
+                    admission.admit(&outcome.contacted);
+                }
+                status.note_join(outcome);
             }
             // All waiting clients see a server return at the same moment, and know its address.
-            if detail.has_answered
-                && self.inputs.raft.is_none()
-                && let Some(Entry::Retry(entry)) = self.sources.entry(source)
-            {
-                self.inputs.lookup.reuse(entry);
+            Detail::Answered => {
+                if let (None, Some(entry)) = (&self.inputs.raft, self.sources.entry(source)) {
+                    self.inputs.lookup.reuse(entry);
+                }
             }
-            self.tracker.note(source, detail);
         }
+    }
+
+    fn status(&mut self, source: SourceId) -> Option<&mut SourceStatus> {
+        self.statuses.get_mut(usize::from(source.0))
     }
 
     fn handle(&mut self, event: Event) {
@@ -313,57 +296,36 @@ impl JoinDriver {
     }
 
     fn perform(&mut self, actions: Actions) {
-        let found = self.sources.evidence(&self.engine);
-        self.tried.retain(|addr| found.listed.contains(addr));
+        let mut evidence = self.sources.evidence(&self.engine);
+        self.tried.retain(|addr| evidence.listed.contains(addr));
         self.inputs
             .gossip
             .trust()
-            .list(found.listed.iter().map(SocketAddr::ip));
-        let evidence = Evidence {
-            machines: self.tracker.machines(),
-            partial_sources: self.tracker.partial_sources(&self.sources),
-            awaited: self.tracker.awaited(),
-            tried: self.tried.clone(),
-            ..found
-        };
+            .list(evidence.listed.iter().map(SocketAddr::ip));
+        evidence.tried.clone_from(&self.tried);
+        for status in &self.statuses {
+            status.add_to(&mut evidence);
+        }
         publish(&self.evidence, evidence);
         for action in actions {
             match action {
-                Action::Resolve { source, token } => {
-                    self.tracker.note_start(source);
-                    let entry = self.without_left_members(self.sources.entry(source).cloned());
-                    let agents = self.sharing_quota();
-                    let lookup = self.inputs.lookup.clone();
-                    let resolve = work::resolve(entry, lookup, agents, self.own(), token);
-                    self.work.push(Box::pin(resolve));
-                }
+                Action::Resolve { source, token } => self.resolve(source, token),
                 Action::Join {
                     source,
                     token,
                     addresses,
                     spare_members,
                 } => self.join(source, token, addresses, spare_members),
-                Action::Sleep { token, window } => {
-                    let asked = self.retry_after.take().map(|from| Window {
-                        from,
-                        to: from.mul_f64(1.2),
-                    });
-                    let pause = work::random_delay(asked.unwrap_or(window));
-                    self.tracker.note_backoff(token.source(), pause);
-                    // In a large fleet, gossip tells of a server's return.
-                    let probed = token.source().filter(|_| !self.engine.shares_lookups());
-                    let silent = self.tracker.silent(probed);
-                    let sleep = pause::sleep(token, pause, silent, Arc::clone(&self.inputs.host));
-                    self.work.push(Box::pin(sleep));
-                }
+                Action::Sleep { token, window } => self.sleep(token, window),
                 Action::Notice(notice) => self.report(notice),
                 Action::GiveUp => self.give_up(),
             }
         }
-        let statuses = self
-            .tracker
-            .source_statuses(&self.sources, &self.engine, &self.own());
-        publish(&self.source_statuses, statuses);
+        let own = self.own();
+        for (status, source) in self.statuses.iter_mut().zip(self.engine.sources()) {
+            status.follow(source, &own);
+        }
+        publish(&self.source_statuses, self.statuses.clone());
         self.plan_recheck();
     }
 
@@ -372,7 +334,7 @@ impl JoinDriver {
         if *self.keeps_out.borrow() {
             return self.sources.configured_ids();
         }
-        status::warned_about(&self.source_statuses.borrow(), self.inputs.raft.is_some())
+        status::warned_about(&self.statuses, self.inputs.raft.is_some())
     }
 
     fn plan_recheck(&mut self) {
@@ -399,6 +361,37 @@ impl JoinDriver {
             );
             self.perform(actions);
         }
+    }
+
+    fn resolve(&mut self, source: SourceId, token: Token) {
+        if let Some(status) = self.status(source) {
+            status.busy_at = Some(Instant::now());
+        }
+        if let Some(entry) = self.sources.entry(source) {
+            let entry = self.without_left_members(entry.clone());
+            let (lookup, agents) = (self.inputs.lookup.clone(), self.sharing_quota());
+            let resolve = work::resolve(entry, lookup, agents, self.own(), token);
+            self.work.push(Box::pin(resolve));
+        }
+    }
+
+    fn sleep(&mut self, token: Token, window: Window) {
+        let asked = self.retry_after.take().map(|from| Window {
+            from,
+            to: from.mul_f64(1.2),
+        });
+        let pause = work::random_delay(asked.unwrap_or(window));
+        let mut silent = Vec::new();
+        if let Some(status) = token.source().and_then(|source| self.status(source)) {
+            status.next_at = Some(Instant::now() + pause);
+            silent.clone_from(&status.last_join.silent);
+        }
+        // In a large fleet, gossip tells of a server's return.
+        if self.engine.shares_lookups() {
+            silent.clear();
+        }
+        let sleep = pause::sleep(token, pause, silent, Arc::clone(&self.inputs.host));
+        self.work.push(Box::pin(sleep));
     }
 
     fn join(&self, source: SourceId, token: Token, addresses: Vec<Address>, spare_members: bool) {
@@ -446,9 +439,13 @@ impl JoinDriver {
             Notice::Joined { source, .. } => self.joined.insert(source),
             _ => true,
         };
-        self.tracker.notice(notice);
+        if let Notice::Failed { source, .. } | Notice::Ended { source, .. } = notice
+            && let Some(status) = self.status(source)
+        {
+            status.failed_at = Some(Instant::now());
+        }
         if is_news {
-            log::notice(&self.sources, &self.tracker, notice);
+            log::notice(&self.statuses, notice);
         }
     }
 }

@@ -35,13 +35,10 @@ pub(super) async fn sleep(
     silent: Vec<SocketAddr>,
     host: Arc<dyn Host>,
 ) -> Done {
-    let detail = Detail {
-        has_answered: timeout(pause, answered(silent, &*host)).await.is_ok(),
-        ..Detail::default()
-    };
+    let has_answered = timeout(pause, answered(silent, &*host)).await.is_ok();
     Done {
         event: Event::Woke(token),
-        detail: token.source().map(|source| (source, detail)),
+        detail: token.source().zip(has_answered.then_some(Detail::Answered)),
     }
 }
 

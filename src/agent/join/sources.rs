@@ -16,19 +16,10 @@ use super::remember::KEPT_MAX;
 use crate::error::AgentError;
 use crate::membership::evidence::Evidence;
 
-/// A source of addresses to join.
-#[derive(Debug, Clone)]
-pub(crate) enum Entry {
-    /// Addresses of members from the last run.
-    Remembered(Vec<SocketAddr>),
-    /// One value of `retry_join` or `start_join`. The two settings are treated alike.
-    Retry(Source),
-}
-
 /// All sources of an agent.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sources {
-    entries: Vec<Entry>,
+    entries: Vec<Source>,
 }
 
 impl Sources {
@@ -39,7 +30,7 @@ impl Sources {
     pub(crate) fn parse(config: &Config) -> Result<Self, AgentError> {
         let retry = config.retry_join.iter().map(|text| ("retry_join", text));
         let start = config.start_join.iter().map(|text| ("start_join", text));
-        let entry = |(setting, text): (_, &str)| parse(config, setting, text).map(Entry::Retry);
+        let entry = |(setting, text): (_, &str)| parse(config, setting, text);
         let entries = retry.chain(start).map(entry).collect::<Result<_, _>>()?;
         Ok(Self { entries })
     }
@@ -50,7 +41,7 @@ impl Sources {
         let texts = texts.chain(config.wan.start_join.iter());
         let parsed = texts.filter_map(|text| parse(config, "retry_join_wan", text).ok());
         Self {
-            entries: parsed.map(Entry::Retry).collect(),
+            entries: parsed.collect(),
         }
     }
 
@@ -64,11 +55,8 @@ impl Sources {
         {
             let address = text.parse::<Address>().ok();
             let host = address.as_ref().map_or(text, Address::host);
-            self.entries.push(Entry::Retry(parse(
-                config,
-                "auto_config.server_addresses",
-                host,
-            )?));
+            let source = parse(config, "auto_config.server_addresses", host)?;
+            self.entries.push(source);
         }
         Ok(self)
     }
@@ -79,7 +67,7 @@ impl Sources {
         if !homes.is_empty() {
             // Earlier versions stored more.
             let peers = homes.into_iter().take(KEPT_MAX).map(|(_, addr)| addr);
-            self.entries.insert(0, Entry::Remembered(peers.collect()));
+            self.entries.insert(0, Source::Remembered(peers.collect()));
         }
         self
     }
@@ -88,37 +76,25 @@ impl Sources {
     /// `start_join` entry is marked as unresolved, so the bootstrap protocol knows that more
     /// servers may still turn up.
     pub(crate) fn initial_evidence(&self) -> Evidence {
-        let configured = self
-            .entries
-            .iter()
-            .filter(|e| !matches!(e, Entry::Remembered(_)));
         Evidence {
-            open_sources: configured.map(ToString::to_string).collect(),
+            open_sources: self.configured().map(ToString::to_string).collect(),
             ..Evidence::default()
         }
     }
 
     /// The status of each source before its first lookup.
     pub(crate) fn initial_status(&self) -> Vec<SourceStatus> {
-        self.entries
-            .iter()
-            .map(|entry| SourceStatus::initial_status(entry.to_string()))
-            .collect()
+        self.entries.iter().map(SourceStatus::new).collect()
     }
 
     pub(super) fn costs(&self) -> impl Iterator<Item = Cost> {
-        self.entries.iter().map(|entry| match entry {
-            Entry::Remembered(_) => Cost::Light,
-            Entry::Retry(source) => source.cost(),
-        })
+        self.entries.iter().map(Source::cost)
     }
 
     /// The sources that the settings name.
     pub(crate) fn configured(&self) -> impl Iterator<Item = &Source> {
-        self.entries.iter().filter_map(|entry| match entry {
-            Entry::Retry(source) => Some(source),
-            Entry::Remembered(_) => None,
-        })
+        let all = self.entries.iter();
+        all.filter(|source| !matches!(source, Source::Remembered(_)))
     }
 
     pub(super) fn configured_ids(&self) -> Vec<SourceId> {
@@ -129,8 +105,8 @@ impl Sources {
     /// The configured `provider=...` strings.
     pub(crate) fn queries(&self) -> impl Iterator<Item = &Query> {
         self.entries.iter().filter_map(|entry| match entry {
-            Entry::Retry(Source::Query(query)) => Some(&**query),
-            Entry::Retry(_) | Entry::Remembered(_) => None,
+            Source::Query(query) => Some(&**query),
+            _ => None,
         })
     }
 
@@ -138,7 +114,7 @@ impl Sources {
     pub(crate) fn addresses(&self) -> Vec<String> {
         let address = |source: &Source| match source {
             Source::Address(address) => Some(address.to_string()),
-            Source::Query(_) | Source::Undescribed(..) => None,
+            _ => None,
         };
         self.configured().filter_map(address).collect()
     }
@@ -146,19 +122,16 @@ impl Sources {
     /// The configured sources that read local files.
     pub(super) fn of_files(&self) -> impl Iterator<Item = (SourceId, Query)> {
         let numbered = (0..=u16::MAX).map(SourceId).zip(&self.entries);
-        numbered.filter_map(|(id, entry)| match entry {
-            Entry::Retry(source) => Some((id, source.of_files()?.clone())),
-            Entry::Remembered(_) => None,
-        })
+        numbered.filter_map(|(id, source)| Some((id, source.of_files()?.clone())))
     }
 
-    pub(super) fn entry(&self, id: SourceId) -> Option<&Entry> {
+    pub(super) fn entry(&self, id: SourceId) -> Option<&Source> {
         self.entries.get(usize::from(id.0))
     }
 
     /// Whether this source holds the addresses of the last run.
     pub(super) fn is_stored(&self, id: SourceId) -> bool {
-        matches!(self.entry(id), Some(Entry::Remembered(_)))
+        matches!(self.entry(id), Some(Source::Remembered(_)))
     }
 
     pub(super) const fn len(&self) -> usize {
@@ -189,7 +162,7 @@ impl Sources {
             ..Evidence::default()
         };
         for shown in engine.evidence() {
-            if matches!(self.entry(shown.source), None | Some(Entry::Remembered(_))) {
+            if matches!(self.entry(shown.source), None | Some(Source::Remembered(_))) {
                 continue;
             }
             evidence
@@ -210,16 +183,6 @@ impl Sources {
 /// port. Addresses returned by the join state machine always have both.
 pub(super) fn socket_addr(address: &Address) -> Option<SocketAddr> {
     address.to_socket_addr(address.port()?)
-}
-
-impl std::fmt::Display for Entry {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            // Programs see this name in `/v1/agent/why`, so it must not change.
-            Self::Remembered(_) => f.write_str("members of the last life"),
-            Self::Retry(source) => source.fmt(f),
-        }
-    }
 }
 
 /// Parses one `retry_join` or `start_join` entry. Entries are validated when the configuration is
@@ -264,12 +227,12 @@ mod tests {
     #[test]
     fn stored_addresses_come_first_and_are_not_bootstrap_evidence() {
         let configured = Sources {
-            entries: vec![Entry::Retry(source(API)), Entry::Retry(source("192.0.2.9"))],
+            entries: vec![source(API), source("192.0.2.9")],
         };
         let home = (NodeId::new(1), SocketAddr::from(([192, 0, 2, 1], 8301)));
         let sources = configured.with_remembered(vec![home]);
         assert!(
-            matches!(sources.entry(SourceId(0)), Some(Entry::Remembered(peers)) if *peers == [home.1])
+            matches!(sources.entry(SourceId(0)), Some(Source::Remembered(peers)) if *peers == [home.1])
         );
         assert_eq!(costs(&sources), [Cost::Light, Cost::Call, Cost::Light]);
         let (engine, actions) =

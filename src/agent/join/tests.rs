@@ -11,6 +11,7 @@ use quorate_base::types::{ClusterId, Member, Reason, Role};
 use quorate_config::testing::test_config;
 use tokio::time::advance;
 
+use super::lookup::Source;
 use super::*;
 use crate::route::tests::{client, client_of};
 
@@ -195,11 +196,9 @@ async fn stored_addresses_of_left_members_are_skipped() {
     );
     let unknown = "192.0.2.77:8301".parse().unwrap();
     let all = vec![stays.local_addr(), leaves.local_addr(), unknown];
-    let left = world
-        .driver
-        .without_left_members(Some(Entry::Remembered(all)));
+    let left = world.driver.without_left_members(Source::Remembered(all));
     assert!(
-        matches!(&left, Some(Entry::Remembered(rest)) if *rest == [stays.local_addr(), unknown]),
+        matches!(&left, Source::Remembered(rest) if *rest == [stays.local_addr(), unknown]),
         "{left:?}"
     );
 }

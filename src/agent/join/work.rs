@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_autojoin::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
-use quorate_autojoin::why::{Listing, LookupNotes, Refused};
-use quorate_base::types::{Address, chain};
+use quorate_autojoin::why::Refused;
+use quorate_base::types::{Address, NodeId, chain};
 use quorate_enrol::{JoinFailure, Joiner};
 use quorate_gossip::{Gossip, GossipError, JoinReport};
-use quorate_providers::{Kind, Retry as LookupRetry};
+use quorate_providers::Kind;
 use rand::RngExt as _;
 use tokio_util::sync::CancellationToken;
 
-use super::lookup::{Listed, Lookup, Unresolved};
+use super::lookup::{Listed, Lookup, Source, Unresolved};
 use super::sources::socket_addr;
-use super::{Detail, Done, Entry, failures};
+use super::{Detail, Done, failures};
 
 /// Timeout for one lookup, including all pages of a paginated API.
 const RESOLVE_DEADLINE: Duration = Duration::from_secs(30);
@@ -27,106 +27,57 @@ const RESOLVE_DEADLINE: Duration = Duration::from_secs(30);
 /// lists take less, and RFC 8305 staggers connections similarly.
 const STAGGER: Duration = Duration::from_millis(200);
 
-/// Maximum number of addresses that the status report shows for each `retry_join` entry. An
-/// operator needs only a sample to recognise the hosts. The report also shows the total count.
-const ADDRESSES_SHOWN: usize = 50;
-/// Maximum number of errors that the status report shows for a lookup that partly failed, for
-/// example on some DNS names. Such errors usually have the same cause.
-const GAPS_SHOWN: usize = 8;
+/// What came of an attempt to join the addresses of one source.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct JoinOutcome {
+    /// The error message, including its causes.
+    pub(super) error: Option<String>,
+    pub(super) tried: Vec<SocketAddr>,
+    /// The agents that have answered.
+    pub(super) contacted: Vec<NodeId>,
+    /// Addresses that responded and refused the join.
+    pub(super) refused: Vec<Refused>,
+    /// Addresses that accepted no connection.
+    pub(super) silent: Vec<SocketAddr>,
+    /// Addresses that accepted a connection, but did not speak the gossip protocol.
+    pub(crate) foreign: Vec<SocketAddr>,
+    /// Addresses that have neither accepted nor refused a connection.
+    pub(crate) timed_out: Vec<SocketAddr>,
+    /// When the leader has asked this client to try its enrolment again.
+    pub(super) retry_after: Option<Duration>,
+}
 
 /// Resolves a join source, such as a `retry_join` entry, to addresses. If the source queries a
 /// cloud API, `agents` is the number of agents that share the API's rate limit.
 pub(super) async fn resolve(
-    entry: Option<Entry>,
+    source: Source,
     lookup: Lookup,
     agents: usize,
     own: BTreeSet<SocketAddr>,
     token: Token,
 ) -> Done {
-    let listed = tokio::time::timeout(RESOLVE_DEADLINE, list(entry, &lookup, agents)).await;
+    let listed = tokio::time::timeout(RESOLVE_DEADLINE, lookup.source(&source, agents)).await;
     let listed = listed.unwrap_or_else(|_elapsed| {
         let reason = format!("no answer within {} s", RESOLVE_DEADLINE.as_secs());
-        Err(Unresolved {
-            reason,
-            kind: Kind::Timeout,
-            retry: LookupRetry::Backoff,
-            is_absent: false,
-            remedy: None,
-        })
+        Err(Unresolved::new(Kind::Timeout, reason))
     });
-    let (answer, detail) = match listed {
-        Ok(listed) => {
-            let others = listed.addresses.iter().filter(|addr| !own.contains(addr));
-            let found = Found {
-                addresses: others.copied().map(Address::from).collect(),
-                has_own: listed.addresses.iter().any(|addr| own.contains(addr)),
-                complete: listed.is_complete,
-                fresh_for: listed.fresh_for,
-            };
-            let detail = Detail {
-                listing: Some(listing(&listed)),
-                error: listed.why_empty.filter(|_| listed.addresses.is_empty()),
-                hosts: Some(listed.hosts),
-                machines: Some(listed.machines),
-                is_partial: listed.is_partial,
-                instances: listed.instances,
-                notes: Some(LookupNotes {
-                    remedy: listed.remedy,
-                    auto_query: listed.auto_query,
-                    ..LookupNotes::default()
-                }),
-                ..Detail::default()
-            };
-            (Ok(found), detail)
-        }
-        Err(unresolved) => {
-            let detail = Detail {
-                error: Some(unresolved.reason.clone()),
-                notes: Some(LookupNotes {
-                    remedy: unresolved.remedy.clone(),
-                    ..LookupNotes::default()
-                }),
-                refused: Some(Vec::new()),
-                silent: Some(Vec::new()),
-                foreign: Some(Vec::new()),
-                timed_out: Some(Vec::new()),
-                ..Detail::default()
-            };
-            (Err(failure(&unresolved)), detail)
+    let found = |listed: &Listed| {
+        let others = listed.addresses.iter().filter(|addr| !own.contains(addr));
+        Found {
+            addresses: others.copied().map(Address::from).collect(),
+            has_own: listed.addresses.iter().any(|addr| own.contains(addr)),
+            complete: listed.is_complete,
+            fresh_for: listed.fresh_for,
         }
     };
+    let answer = listed.as_ref().map(found).map_err(failure);
     Done {
         event: Event::Resolved { token, answer },
-        detail: token.source().map(|source| (source, detail)),
+        detail: token.source().zip(Some(Detail::Lookup(listed))),
     }
 }
 
-async fn list(entry: Option<Entry>, lookup: &Lookup, agents: usize) -> Result<Listed, Unresolved> {
-    let addresses = match entry {
-        Some(Entry::Retry(source)) => return lookup.source(&source, agents).await,
-        Some(Entry::Remembered(peers)) => peers,
-        None => Vec::new(),
-    };
-    Ok(Listed {
-        addresses,
-        is_complete: true,
-        ..Listed::default()
-    })
-}
-
-/// Summarises the addresses that a `retry_join` entry resolved to, for display to an operator.
-fn listing(listed: &Listed) -> Listing {
-    let shown = listed.addresses.iter().take(ADDRESSES_SHOWN);
-    Listing {
-        count: listed.addresses.len(),
-        is_complete: listed.is_complete,
-        gaps: listed.gaps.iter().take(GAPS_SHOWN).cloned().collect(),
-        addresses: shown.map(ToString::to_string).collect(),
-        ago: Duration::ZERO,
-    }
-}
-
-fn failure(unresolved: &Unresolved) -> Failure {
+const fn failure(unresolved: &Unresolved) -> Failure {
     let reason = match unresolved.kind {
         Kind::Query => Reason::Misconfigured,
         Kind::Credentials | Kind::Denied => Reason::Credentials,
@@ -134,12 +85,7 @@ fn failure(unresolved: &Unresolved) -> Failure {
         Kind::Timeout => Reason::DiscoveryTimeout,
         _ => Reason::DiscoveryFailed,
     };
-    let retry = match unresolved.retry {
-        LookupRetry::Never => Retry::Never,
-        LookupRetry::Backoff if unresolved.is_absent => Retry::Soon,
-        LookupRetry::Backoff => Retry::Backoff,
-        LookupRetry::After(pause) => Retry::After(pause),
-    };
+    let retry = unresolved.retry;
     Failure { reason, retry }
 }
 
@@ -159,23 +105,23 @@ pub(super) async fn join(
         Ok(report) => report,
         Err(failure) => return not_enrolled(source, token, failure),
     };
-    let detail = Detail {
-        contacted: report.contacted.iter().map(|(_, node)| *node).collect(),
-        tried: [targets, skipped.clone()].concat(),
+    let outcome = JoinOutcome {
         error: (!report.failed.is_empty()).then(|| failures(&report)),
-        refused: Some(refused(&report)),
-        silent: Some(failed_with(&report, GossipError::is_unanswered)),
-        timed_out: Some(failed_with(&report, |error| match error {
-            GossipError::Connect { source, .. } => source.kind() == std::io::ErrorKind::TimedOut,
-            other => other.is_unanswered(),
-        })),
-        foreign: Some(failed_with(&report, |error| {
+        tried: [targets, skipped.clone()].concat(),
+        contacted: report.contacted.iter().map(|(_, node)| *node).collect(),
+        refused: refused(&report),
+        silent: failed_with(&report, GossipError::is_unanswered),
+        foreign: failed_with(&report, |error| {
             matches!(
                 error,
                 GossipError::Malformed { .. } | GossipError::Stream { .. }
             )
-        })),
-        ..Detail::default()
+        }),
+        timed_out: failed_with(&report, |error| match error {
+            GossipError::Connect { source, .. } => source.kind() == std::io::ErrorKind::TimedOut,
+            other => other.is_unanswered(),
+        }),
+        retry_after: None,
     };
     let event = match refusal(&report).filter(|_| skipped.is_empty()) {
         Some(reason) => {
@@ -199,7 +145,7 @@ pub(super) async fn join(
     };
     Done {
         event,
-        detail: Some((source, detail)),
+        detail: Some((source, Detail::Join(outcome))),
     }
 }
 
@@ -254,25 +200,18 @@ pub(super) async fn contact(
 }
 
 fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
-    let JoinFailure {
-        reason,
-        error,
-        server,
-        silent,
-        retry_after,
-        ..
-    } = failure;
+    let reason = failure.reason;
     let refused = (reason != Reason::PeersUnreachable).then(|| Refused {
-        address: server.map_or_default(|addr| addr.to_string()),
+        address: failure.server.map_or_default(|addr| addr.to_string()),
         reason,
-        error: error.clone(),
+        error: failure.error.clone(),
     });
-    let detail = Detail {
-        error: Some(error),
-        refused: Some(refused.into_iter().collect()),
-        silent: Some(silent.into()),
-        retry_after,
-        ..Detail::default()
+    let outcome = JoinOutcome {
+        error: Some(failure.error),
+        refused: refused.into_iter().collect(),
+        silent: failure.silent.into(),
+        retry_after: failure.retry_after,
+        ..JoinOutcome::default()
     };
     let failure = Failure {
         reason,
@@ -280,7 +219,7 @@ fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
     };
     Done {
         event: Event::JoinFailed { token, failure },
-        detail: Some((source, detail)),
+        detail: Some((source, Detail::Join(outcome))),
     }
 }
 
@@ -348,7 +287,6 @@ mod tests {
 
     use super::super::pause::tests::token;
     use super::*;
-    use crate::join::lookup::Source;
 
     #[test]
     fn random_delay_covers_its_window() {
@@ -402,9 +340,9 @@ mod tests {
         Lookup::new(Directory::new(io), Mode::Server, 8301)
     }
 
-    async fn found(entry: Entry) -> Found {
+    async fn found(entry: Source) -> Found {
         let own = BTreeSet::from(["192.0.2.1:8301".parse().unwrap()]);
-        let done = resolve(Some(entry), lookup(), 1, own, token()).await;
+        let done = resolve(entry, lookup(), 1, own, token()).await;
         match done.event {
             Event::Resolved { answer, .. } => answer.unwrap(),
             other => panic!("{other:?}"),
@@ -415,9 +353,9 @@ mod tests {
     async fn freshness_is_shortest_ttl() {
         let file = Query::parse("provider=file path=/list").unwrap();
         for (entry, seconds) in [
-            (Entry::Retry(name("long.test")), 60),
-            (Entry::Retry(name("short.test")), 20),
-            (Entry::Retry(Source::Query(Box::new(file))), 20),
+            (name("long.test"), 60),
+            (name("short.test"), 20),
+            (Source::Query(Box::new(file)), 20),
         ] {
             let shown = entry.to_string();
             let found = found(entry).await;
@@ -433,12 +371,12 @@ mod tests {
     #[tokio::test]
     async fn local_address_is_removed_from_result_and_flagged() {
         let file = Query::parse("provider=file path=/list").unwrap();
-        let both = Entry::Retry(Source::Query(Box::new(file)));
+        let both = Source::Query(Box::new(file));
         let other = "192.0.2.2:8301".parse::<Address>().unwrap();
         for (entry, has_own, addresses) in [
             (both, true, vec![other.clone()]),
-            (Entry::Retry(name("long.test")), true, Vec::new()),
-            (Entry::Retry(name("short.test")), false, vec![other]),
+            (name("long.test"), true, Vec::new()),
+            (name("short.test"), false, vec![other]),
         ] {
             let found = found(entry).await;
             assert_eq!((found.has_own, found.addresses), (has_own, addresses));

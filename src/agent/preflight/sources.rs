@@ -82,7 +82,7 @@ async fn look_up(lookup: &Lookup, source: &Source) -> Result<Listed, CheckResult
     let answer = patiently(Check::Join, &name, Box::pin(lookup.source(source, 1))).await?;
     answer.map_err(|error| {
         // Orchestrators create the name of a peer only when that peer starts.
-        let outcome = if error.is_absent {
+        let outcome = if error.is_absent() {
             Outcome::Unknown
         } else {
             Outcome::of(error.kind)

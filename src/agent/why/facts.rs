@@ -106,7 +106,7 @@ impl Gatherer {
         };
         for entry in components.why.source_statuses.borrow().iter() {
             facts.lookups.insert(entry.now().name, entry.notes.clone());
-            facts.timed_out.extend(&entry.timed_out);
+            facts.timed_out.extend(&entry.last_join.timed_out);
         }
         if let Some((raft, status)) = components.raft().zip(status) {
             super::server::add_facts(&mut facts, components, raft, &status);
@@ -175,7 +175,7 @@ impl Gatherer {
 fn foreign(components: &Components) -> Vec<SocketAddr> {
     let members = components.gossip.roster();
     let statuses = components.why.source_statuses.borrow();
-    let all = statuses.iter().flat_map(|status| &status.foreign);
+    let all = statuses.iter().flat_map(|status| &status.last_join.foreign);
     let is_member = |addr| members.iter().any(|it| it.says.gossip_addr == addr);
     all.copied().filter(|addr| !is_member(*addr)).collect()
 }

@@ -14,14 +14,14 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use quorate_autojoin::bootstrap::machines::Addresses;
-use quorate_autojoin::join::Cost;
+use quorate_autojoin::join::{Cost, Retry};
 use quorate_autojoin::why::Gap;
 use quorate_base::host::lock;
 use quorate_base::types::{Address, chain};
 use quorate_config::{DnsConfig, Mode};
 use quorate_directory::{Asker, Directory, ips, remedy};
 use quorate_providers::internal::{DnsError, plugins, redact};
-use quorate_providers::{Answer, Contact, Host, Kind, Notes, Query, ResolveError, Retry, Secret};
+use quorate_providers::{Answer, Contact, Host, Kind, Notes, Query, ResolveError, Secret};
 use tokio::time::timeout;
 
 use crate::membership::evidence::Instances;
@@ -56,9 +56,11 @@ pub(crate) struct Lookup {
     own_domains: Arc<[String]>,
 }
 
-/// One parsed entry of `retry_join` or `start_join`.
+/// A source of addresses to join. All but the first are entries of `retry_join` or `start_join`.
 #[derive(Debug, Clone)]
 pub(crate) enum Source {
+    /// Addresses of members from the last run.
+    Remembered(Vec<SocketAddr>),
     /// An address or a DNS name.
     Address(Address),
     /// A `provider=...` string.
@@ -104,16 +106,41 @@ pub(crate) struct Unresolved {
     pub(crate) remedy: Option<String>,
     /// The kind of error.
     pub(crate) kind: Kind,
-    /// Whether and when to retry.
-    pub(crate) retry: Retry,
-    /// Whether DNS reported that the name does not exist or has no address. Such a lookup is
+    pub(super) retry: Retry,
+}
+
+impl Listed {
+    fn whole(addresses: Vec<SocketAddr>) -> Self {
+        Self {
+            addresses,
+            is_complete: true,
+            ..Self::default()
+        }
+    }
+}
+
+impl Unresolved {
+    pub(super) const fn new(kind: Kind, reason: String) -> Self {
+        Self {
+            reason,
+            remedy: None,
+            kind,
+            retry: Retry::Backoff,
+        }
+    }
+
+    /// Whether DNS reported that the name does not exist or has no address. Only such a lookup is
     /// retried soon, because the record may appear at any moment.
-    pub(crate) is_absent: bool,
+    pub(crate) fn is_absent(&self) -> bool {
+        self.retry == Retry::Soon
+    }
 }
 
 impl std::fmt::Display for Source {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
+            // Programs see this name in `/v1/agent/why`, so it must not change.
+            Self::Remembered(_) => f.write_str("members of the last life"),
             Self::Address(address) => address.fmt(f),
             Self::Query(query) => query.fmt(f),
             // Its keys are unknown, so any of them may be a secret.
@@ -132,7 +159,7 @@ impl Source {
     /// How expensive it is to query this source.
     pub(crate) fn cost(&self) -> Cost {
         match self {
-            Self::Address(_) => Cost::Light,
+            Self::Remembered(_) | Self::Address(_) => Cost::Light,
             Self::Undescribed(..) => Cost::Call,
             Self::Query(query) => match quorate_providers::internal::cost(query) {
                 quorate_providers::Cost::Nothing | quorate_providers::Cost::Names => Cost::Light,
@@ -145,7 +172,7 @@ impl Source {
     pub(crate) fn of_files(&self) -> Option<&Query> {
         match self {
             Self::Query(query) if !quorate_providers::folders(query).is_empty() => Some(query),
-            Self::Query(_) | Self::Address(_) | Self::Undescribed(..) => None,
+            _ => None,
         }
     }
 }
@@ -221,6 +248,7 @@ impl Lookup {
         agents: usize,
     ) -> Result<Listed, Unresolved> {
         match source {
+            Source::Remembered(peers) => Ok(Listed::whole(peers.clone())),
             Source::Address(address) => self.address(address).await,
             Source::Undescribed(folder, text) => {
                 let query = describe(folder.clone(), text.clone()).await?;
@@ -277,11 +305,7 @@ impl Lookup {
     pub(crate) async fn address(&self, address: &Address) -> Result<Listed, Unresolved> {
         let port = address.port().unwrap_or(self.default_port);
         if let Some(addr) = address.to_socket_addr(port) {
-            return Ok(Listed {
-                addresses: vec![addr],
-                is_complete: true,
-                ..Listed::default()
-            });
+            return Ok(Listed::whole(vec![addr]));
         }
         let answer = self.look_up(address.host()).await.map_err(|error| {
             let mut unresolved = explain(&error);
@@ -382,13 +406,7 @@ impl Lookup {
 
 /// Loads the plug-in that `text` names, and parses `text`.
 async fn describe(folder: PathBuf, text: Secret) -> Result<Query, Unresolved> {
-    let invalid = |reason| Unresolved {
-        reason,
-        kind: Kind::Query,
-        retry: Retry::Backoff,
-        is_absent: false,
-        remedy: None,
-    };
+    let invalid = |reason| Unresolved::new(Kind::Query, reason);
     let loading = tokio::task::spawn_blocking(move || {
         plugins::load(&folder, text.reveal()).map_err(|error| explain(&error))?;
         Query::parse(text.reveal()).map_err(|error| {
@@ -422,8 +440,12 @@ fn explain(error: &ResolveError) -> Unresolved {
     let is_absent = source
         .is_some_and(|error| matches!(error, DnsError::NoName { .. } | DnsError::NoAddress { .. }));
     Unresolved {
-        is_absent,
-        retry: error.retry(),
+        retry: match error.retry() {
+            quorate_providers::Retry::Never => Retry::Never,
+            quorate_providers::Retry::Backoff if is_absent => Retry::Soon,
+            quorate_providers::Retry::Backoff => Retry::Backoff,
+            quorate_providers::Retry::After(pause) => Retry::After(pause),
+        },
         kind: error.kind(),
         reason: chain(error),
         remedy: remedy(error).map(str::to_owned),

@@ -22,7 +22,7 @@ use tokio::time::sleep;
 use super::Lookup;
 use crate::join::files::Files;
 use crate::join::sources::socket_addr;
-use crate::join::{Done, Sources, work};
+use crate::join::{Detail, Done, Sources, work};
 use crate::peers::datacenters::Datacenters;
 
 /// How long the table gets to try new addresses: until its next round, and a second more.
@@ -104,12 +104,16 @@ impl WanLookup {
     }
 
     fn finish(&mut self, done: Done) {
-        if let Some((source, detail)) = done.detail {
-            if let Some(hosts) = detail.hosts {
-                self.files.note(source, hosts);
-            }
+        if let Some((source, Detail::Lookup(listed))) = done.detail {
+            let error = match listed {
+                Ok(listed) => {
+                    self.files.note(source, &listed.hosts);
+                    listed.why_empty.filter(|_| listed.addresses.is_empty())
+                }
+                Err(unresolved) => Some(unresolved.reason),
+            };
             self.errors.remove(&source);
-            self.errors.extend(detail.error.map(|it| (source, it)));
+            self.errors.extend(error.map(|error| (source, error)));
         }
         self.handle(done.event);
     }
@@ -127,12 +131,14 @@ impl WanLookup {
         for action in actions {
             let next = match action {
                 Action::Resolve { source, token } => {
-                    let (entry, lookup) = (self.sources.entry(source), self.lookup.clone());
+                    let Some(entry) = self.sources.entry(source) else {
+                        continue;
+                    };
                     // One tag may serve all regions, and then their servers share its quota.
                     let listed = self.datacenters.listed();
                     let servers = listed.iter().map(|it| it.servers.len()).sum();
                     let own = BTreeSet::from([self.datacenters.addr()]);
-                    work::resolve(entry.cloned(), lookup, servers, own, token).boxed()
+                    work::resolve(entry.clone(), self.lookup.clone(), servers, own, token).boxed()
                 }
                 Action::Join {
                     source,
