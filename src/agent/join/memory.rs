@@ -6,15 +6,12 @@
 //! members many times a second. Writing every change would slow down the raft log of any server on
 //! the same disk.
 
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::datadir::PeerAddress;
 use quorate_base::types::{Member, NodeId};
 use quorate_gossip::Roster;
-use quorate_gossip::members::other_servers;
 use tokio::time::Instant;
 
 use super::remember::addresses_to_store;
@@ -26,22 +23,12 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(20);
 /// Tracks which member addresses are on disk and when the next write is due.
 #[derive(Debug, Default)]
 pub(super) struct StoredAddresses {
-    stored: Addresses,
+    stored: Vec<PeerAddress>,
     /// The time of the last write attempt, or of the last comparison since.
     tried_at: Option<Instant>,
-    /// The addresses of the write in progress.
-    next: Addresses,
     is_stale: bool,
     /// The servers in the last roster.
     servers: Arc<[Member]>,
-}
-
-/// The member addresses at one point in time.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Addresses {
-    all: Vec<PeerAddress>,
-    /// The live servers.
-    servers: BTreeSet<SocketAddr>,
 }
 
 impl StoredAddresses {
@@ -53,21 +40,13 @@ impl StoredAddresses {
         if before == self.servers && !self.is_overdue() {
             return None;
         }
-        let due = self.due(&roster.iter().cloned().collect::<Vec<_>>(), own);
-        self.tried_at = self.tried_at.map(|_| Instant::now());
-        due
-    }
-
-    fn due(&mut self, members: &[Member], own: NodeId) -> Option<Vec<PeerAddress>> {
-        let now = addresses_of(members, own);
-        self.is_stale = !now.all.is_empty() && now.all != self.stored.all;
-        let is_urgent = self.tried_at.is_none() || now.servers != self.stored.servers;
-        if !self.is_stale || !(is_urgent || self.is_overdue()) {
-            return None;
+        let all = addresses_to_store(&roster.iter().cloned().collect::<Vec<_>>(), own);
+        self.is_stale = !all.is_empty() && all != self.stored;
+        // The first member that this agent meets is stored at once.
+        if self.is_stale || self.tried_at.is_some() {
+            self.tried_at = Some(Instant::now());
         }
-        self.tried_at = Some(Instant::now());
-        self.next = now;
-        Some(self.next.all.clone())
+        self.is_stale.then_some(all)
     }
 
     /// Returns the time at which to write the changed addresses to disk, or `None` if no write is
@@ -83,17 +62,9 @@ impl StoredAddresses {
     }
 
     /// Records that the addresses were written.
-    pub(super) fn mark_stored(&mut self) {
-        self.stored = std::mem::take(&mut self.next);
+    pub(super) fn mark_stored(&mut self, addresses: Vec<PeerAddress>) {
+        self.stored = addresses;
         self.is_stale = false;
-    }
-}
-
-fn addresses_of(members: &[Member], own: NodeId) -> Addresses {
-    let servers = other_servers(members, own);
-    Addresses {
-        all: addresses_to_store(members, own),
-        servers: servers.map(|member| member.says.gossip_addr).collect(),
     }
 }
 
@@ -108,11 +79,8 @@ mod tests {
     const OWN: NodeId = NodeId::new(9);
 
     fn store(memory: &mut StoredAddresses, members: &[Member]) -> bool {
-        let is_due = memory.due_in(&Roster::of(members), OWN).is_some();
-        if is_due {
-            memory.mark_stored();
-        }
-        is_due
+        let due = memory.due_in(&Roster::of(members), OWN);
+        due.map(|addresses| memory.mark_stored(addresses)).is_some()
     }
 
     #[tokio::test(start_paused = true)]

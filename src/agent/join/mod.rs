@@ -420,13 +420,9 @@ impl JoinDriver {
         let Some(list) = self.memory.due_in(members, own) else {
             return;
         };
-        match self
-            .inputs
-            .dir
-            .work(move |dir| dir.store_peers(&list))
-            .await
-        {
-            Ok(()) => self.memory.mark_stored(),
+        let store = move |dir: &DataDir| dir.store_peers(&list).map(|()| list);
+        match self.inputs.dir.work(store).await {
+            Ok(list) => self.memory.mark_stored(list),
             Err(error) => {
                 warn!(target: "agent", error = %chain(&error),
                     "cannot store the members' addresses for the next start");
