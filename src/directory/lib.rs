@@ -15,6 +15,7 @@
 
 mod inquiry;
 mod machine_list;
+mod names;
 mod paced;
 mod provider_list;
 #[cfg(test)]
@@ -34,6 +35,7 @@ use tokio::time::Instant;
 
 pub use inquiry::Inquiry;
 pub use machine_list::{MachineList, RunningMachine};
+pub use names::resolve_names;
 use paced::Paced;
 pub use paced::Turn;
 pub use provider_list::{ProviderList, ips};

@@ -4,17 +4,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{FutureExt as _, StreamExt as _, stream};
+use futures_util::FutureExt as _;
 use quorate_autojoin::join::{Asker, Call};
-use quorate_providers::internal::{cost, lookup, resolve_within};
+use quorate_providers::internal::{cost, resolve_within};
 use quorate_providers::{
     Answer, Cost, Fate, Host, Instance, Io, Kind, Limits, Notes, Query, ResolveError,
 };
 use quorate_state::enrolment::ListedMachine;
 use tokio::sync::OnceCell;
-use tokio::time::sleep;
 
-use crate::{MachineList, Observation, RunningMachine, Verdict, retry_after};
+use crate::{MachineList, Observation, RunningMachine, Verdict, resolve_names, retry_after};
 
 /// A duty's time limits for the provider, and for the host names in its answer. Both fit into one enrolment.
 const DUTY_DEADLINE: Duration = Duration::from_secs(18);
@@ -23,8 +22,6 @@ const NAMES_DEADLINE: Duration = Duration::from_secs(4);
 const PAGE_PAUSE: Duration = Duration::from_secs(4);
 /// The number of machines on a page, as in Hetzner.
 const PAGE: usize = 50;
-/// Maximum number of concurrent DNS lookups, as for `retry_join`.
-const NAMES_AT_ONCE: usize = 16;
 /// Maximum length of an id, name or zone, in bytes: that of a value in a node's metadata.
 const TEXT_BYTES_MAX: usize = 512;
 
@@ -105,7 +102,7 @@ impl ProviderList {
             is_complete: answer.is_complete(),
             ..MachineList::default()
         };
-        let mut lookups = Vec::new();
+        let mut by_name = Vec::new();
         for (instance, fate) in &answer.seen {
             let verdict = Verdict::of(Observation::Listed(instance));
             let Some(found) = self.describe(instance).filter(|_| !verdict.is_gone()) else {
@@ -123,14 +120,15 @@ impl ProviderList {
             for address in instance.addresses.iter().filter(|_| is_kept) {
                 match &address.host {
                     Host::Ip(ip) => list.add_address(*ip, &found),
-                    Host::Name(name) => lookups.push(self.addresses_of(name, found.clone())),
+                    Host::Name(name) => by_name.push((name.clone(), found.clone())),
                 }
             }
         }
-        let lookups = stream::iter(lookups).buffer_unordered(NAMES_AT_ONCE);
-        let resolved: Vec<_> = lookups.take_until(sleep(NAMES_DEADLINE)).collect().await;
-        for (found, addresses) in resolved {
-            for ip in addresses {
+        let names = by_name.iter().map(|(name, _)| name.clone()).collect();
+        let resolved = resolve_names(names, &self.io, NAMES_DEADLINE).await;
+        // A host name that does not resolve admits nobody, but its machine still counts as existing.
+        for (name, found) in by_name {
+            for ip in resolved.get(&name).into_iter().flatten().flat_map(ips) {
                 list.add_address(ip, &found);
             }
         }
@@ -149,16 +147,6 @@ impl ProviderList {
                 zone: plain(instance.zone.as_deref()).unwrap_or_default(),
             },
         })
-    }
-
-    /// A host name that does not resolve admits nobody, but its machine still counts as existing.
-    async fn addresses_of(
-        &self,
-        name: &str,
-        machine: RunningMachine,
-    ) -> (RunningMachine, Vec<IpAddr>) {
-        let answer = lookup(name, &self.io).boxed().await;
-        (machine, ips(&answer.unwrap_or_default()).collect())
     }
 }
 

@@ -2,7 +2,8 @@
 
 use quorate_base::types::{chain, short_list};
 use quorate_config::ProofKind;
-use quorate_providers::{MachineId, MachineState, OwnCloud, PROVIDERS, Place};
+use quorate_directory::{Finding, Verdict};
+use quorate_providers::{MachineId, OwnCloud, PROVIDERS, Place};
 
 use super::{Check, CheckResult, Subject, patiently};
 use crate::cloud::listed::listed_server;
@@ -12,13 +13,8 @@ pub(super) async fn check(subject: &Subject) -> Vec<CheckResult> {
     if !config.enabled {
         return vec![Check::Place.skipped("cloud.enabled is not set")];
     }
-    match OwnCloud::find(
-        subject.directory.io(),
-        config.provider.as_deref(),
-        &subject.queries,
-    )
-    .await
-    {
+    let named = config.provider.as_deref();
+    match subject.directory.own_cloud(named, &subject.queries).await {
         Ok(cloud) => patiently(Check::Machines, "the cloud", Box::pin(ask(subject, &cloud)))
             .await
             .unwrap_or_else(|silence| vec![silence]),
@@ -76,7 +72,7 @@ async fn ask(subject: &Subject, cloud: &OwnCloud) -> Vec<CheckResult> {
         notices(subject, cloud, &place).await,
     ];
     if subject.is_server() {
-        findings.push(machines(cloud, &place.machine).await);
+        findings.push(machines(subject, cloud, &place.machine).await);
     }
     findings
 }
@@ -97,17 +93,17 @@ async fn notices(subject: &Subject, cloud: &OwnCloud, place: &Place) -> CheckRes
     }
 }
 
-async fn machines(cloud: &OwnCloud, own: &MachineId) -> CheckResult {
+async fn machines(subject: &Subject, cloud: &OwnCloud, own: &MachineId) -> CheckResult {
     if cloud.machines().batch_max() == 0 {
         return Check::Machines.skipped(format!("{} has no call `states`", cloud.name()));
     }
-    let invented = invented(cloud.name(), own);
-    match cloud.states(own, &[own.clone(), invented]).await.as_deref() {
-        Err(error) | Ok([Err(error), ..] | [_, Err(error)]) => Check::Machines.failed_with(error),
-        Ok([Ok(MachineState::Exists), Ok(MachineState::Exists)]) => {
+    let invented = [invented(cloud.name(), own)];
+    match subject.directory.verdicts(cloud, own, &invented).await.as_deref() {
+        Err(error) | Ok([Finding { error: Some(error), .. }]) => Check::Machines.failed_with(error),
+        Ok([found]) if found.verdict == Verdict::Exists => {
             Check::Machines.failed("the cloud reports an invented machine as existing")
         }
-        Ok([Ok(MachineState::Exists), _]) => {
+        Ok([found]) if found.verdict.is_gone() => {
             Check::Machines.passed("the cloud knows this machine, and denies an invented one")
         }
         Ok(_) => Check::Machines

@@ -12,25 +12,17 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream};
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::join::{Cost, Retry};
 use quorate_autojoin::why::Gap;
 use quorate_base::host::lock;
 use quorate_base::types::{Address, chain};
 use quorate_config::{DnsConfig, Mode};
-use quorate_directory::{Asker, Directory, ips, remedy};
+use quorate_directory::{Asker, Directory, ips, remedy, resolve_names};
 use quorate_providers::internal::{DnsError, plugins, redact};
-use quorate_providers::{Answer, Contact, Host, Kind, Notes, Query, ResolveError, Secret};
-use tokio::time::timeout;
+use quorate_providers::{Answer, Host, Kind, Notes, Query, ResolveError, Secret};
 
 use crate::membership::evidence::Instances;
-
-/// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.
-const NAMES_AT_ONCE: usize = 16;
-/// Timeout for resolving one DNS name, so that a slow name leaves time to join the other addresses.
-/// The timeout is just long enough for two queries to an unresponsive name server.
-const NAME_DEADLINE: Duration = Duration::from_secs(12);
 
 const OWN_NAME_REMEDY: &str = "That name is in this agent's own DNS domain, which it can answer only \
     after it has joined. Put the servers' addresses into `retry_join`, or a name that another name \
@@ -214,16 +206,11 @@ impl Lookup {
         is_own.then(|| OWN_NAME_REMEDY.to_owned())
     }
 
-    /// Resolves a host name. Many name servers fail only on the family that their network does not
-    /// use. That is no gap if the name has addresses in this agent's family.
-    async fn look_up(&self, name: &str) -> Result<Answer, ResolveError> {
-        let mut answer = quorate_providers::internal::lookup(name, self.directory.io()).await?;
-        let is_own_family =
-            |ip: IpAddr| self.own_ip.is_some_and(|own| own.is_ipv4() == ip.is_ipv4());
-        if ips(&answer).any(is_own_family) {
-            answer.gaps.clear();
-        }
-        Ok(answer)
+    /// Many name servers fail only on the family that their network does not use. That is no gap if the
+    /// name has addresses in this agent's family.
+    fn has_own_family(&self, answer: &Answer) -> bool {
+        let own = self.own_ip.map(|own| own.is_ipv4());
+        ips(answer).any(|ip| own == Some(ip.is_ipv4()))
     }
 
     /// Logs the settings that a provider detected automatically, so that an operator can check them
@@ -307,37 +294,21 @@ impl Lookup {
         if let Some(addr) = address.to_socket_addr(port) {
             return Ok(Listed::whole(vec![addr]));
         }
-        let answer = self.look_up(address.host()).await.map_err(|error| {
+        let answer = quorate_providers::internal::lookup(address.host(), self.directory.io()).await;
+        let mut answer = answer.map_err(|error| {
             let mut unresolved = explain(&error);
             unresolved.remedy = self.remedy_for_own(address.host()).or(unresolved.remedy);
             unresolved
         })?;
-        let with_port = |contact: Contact| Contact {
-            port: Some(port),
-            ..contact
-        };
-        let contacts = answer.contacts.into_iter().map(with_port).collect();
-        let answer = Answer { contacts, ..answer };
+        if self.has_own_family(&answer) {
+            answer.gaps.clear();
+        }
+        for contact in &mut answer.contacts {
+            contact.port = Some(port);
+        }
         let mut listed = self.contacts(answer, &Notes::default()).await;
         listed.machines = machines::of_name(&listed.addresses).into_iter().collect();
         Ok(listed)
-    }
-
-    /// Resolves one host name that a provider returned. `name` and `port` are passed through.
-    async fn name(&self, name: String, port: u16) -> (String, u16, Result<Answer, Gap>) {
-        let lookup = timeout(NAME_DEADLINE, self.look_up(&name));
-        let found = match lookup.await {
-            Ok(found) => found.map_err(|error| missing(&name, &error)),
-            Err(_) => Err(Gap {
-                part: name.clone(),
-                kind: Kind::Timeout.as_str().to_owned(),
-                error: format!(
-                    "no name server answered within {} s",
-                    NAME_DEADLINE.as_secs()
-                ),
-            }),
-        };
-        (name, port, found)
     }
 
     /// Resolves the host names in a provider's result. Names that fail to resolve are recorded in
@@ -357,31 +328,33 @@ impl Lookup {
         let mut fresh_for = answer.fresh_for;
         let mut addresses = BTreeSet::new();
         let mut machines = machines::of_instances(&answer, self.default_port);
-        let mut names = Vec::new();
-        let mut resolved = BTreeMap::new();
+        let mut by_name = Vec::new();
         for contact in &answer.contacts {
             let port = contact.port.unwrap_or(self.default_port);
             match &contact.host {
                 Host::Ip(ip) => {
                     addresses.insert(SocketAddr::new(*ip, port));
                 }
-                Host::Name(name) => names.push(self.name(name.clone(), port)),
+                Host::Name(name) => by_name.push((name.clone(), port)),
             }
         }
-        let mut found = stream::iter(names).buffer_unordered(NAMES_AT_ONCE);
-        while let Some((name, port, found)) = found.next().await {
-            let found = match found {
-                Ok(found) => found,
-                Err(gap) => {
+        let names = by_name.iter().map(|(name, _)| name.clone()).collect();
+        let answers = resolve_names(names, self.directory.io(), Duration::MAX).await;
+        let mut resolved = BTreeMap::new();
+        for (name, port) in by_name {
+            let found = match answers.get(&name) {
+                Some(Ok(found)) => found,
+                Some(Err(error)) => {
                     is_complete = false;
-                    gaps.push(gap);
+                    gaps.push(missing(&name, error));
                     continue;
                 }
+                None => continue,
             };
-            is_complete &= found.is_complete();
+            is_complete &= found.is_complete() || self.has_own_family(found);
             fresh_for = fresh_for.into_iter().chain(found.fresh_for).min();
-            resolved.insert(name, ips(&found).collect());
-            let found: Vec<_> = ips(&found).map(|ip| SocketAddr::new(ip, port)).collect();
+            resolved.insert(name, ips(found).collect());
+            let found: Vec<_> = ips(found).map(|ip| SocketAddr::new(ip, port)).collect();
             machines.extend(machines::of_name(&found));
             addresses.extend(found);
         }
