@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_api::NodeError;
 use quorate_base::acl::{Kind, Links, NodeRights, Object};
 use quorate_base::log::info;
-use quorate_base::types::{MemberStatus, Warning, short_list};
+use quorate_base::types::{Warning, short_list};
 use quorate_state::State;
 use quorate_state::acl::{Acls, Change};
 use quorate_state::enrolment::{Basis, Enrolment, Method, Record};
@@ -170,20 +170,11 @@ impl Issuer {
         state: &'a State,
         is_wanted: impl Fn(&Record) -> bool,
     ) -> Vec<&'a Record> {
-        let mut records: Vec<_> = state
-            .enrolment()
-            .records()
-            .filter(|record| !record.is_revoked && is_wanted(record))
-            .collect();
-        if !records.is_empty() {
-            let roster = self.gossip.roster();
-            let alive = roster
-                .iter()
-                .filter(|member| member.status == MemberStatus::Alive);
-            let names: BTreeSet<_> = alive.map(|member| &member.says.name).collect();
-            records.retain(|record| names.contains(&record.name));
-        }
-        records
+        let records = state.enrolment().records();
+        let wanted = records.filter(|record| !record.is_revoked && is_wanted(record));
+        wanted
+            .filter(|record| self.is_running(state, record))
+            .collect()
     }
 
     /// How many running nodes have fewer rights now than under the policy `earlier`.
