@@ -105,7 +105,8 @@ fn each_rule_of_backups_names_a_property_that_is_checked() {
 #[test]
 fn each_rule_of_enrolment_names_a_property_that_is_checked() {
     let checks = read("tests/model/enrolment/histories.rs");
-    check_rules("docs/secure-join.md", "## Life of a node", 3, &checks);
+    let page = "docs/internals/enrolment.md";
+    check_rules(page, "## Life of a node", 3, &checks);
 }
 
 /// Checks that the section with this heading has `count` rules, and that `checks` has their properties.
