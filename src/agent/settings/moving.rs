@@ -1,4 +1,4 @@
-//! Finds the settings with which an agent goes on after its machine has lost its address (ADR 65).
+//! Finds the settings with which an agent goes on after its machine has lost its address (ADR 69).
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Lets `object_store` send its requests through the providers' HTTP client (ADR 16).
+//! Lets `object_store` send its requests through the providers' HTTP client (ADR 9).
 
 use std::sync::Arc;
 
