@@ -99,7 +99,12 @@ fn every_test_that_a_page_names_exists() {
 fn each_rule_of_backups_names_a_property_that_is_checked() {
     let checks =
         read("tests/model/restore/takeovers.rs") + &read("tests/simulation/src/rehearsal/forks.rs");
-    check_rules("docs/internals/backups.md", "## What checks the rules", 5, &checks);
+    check_rules(
+        "docs/internals/backups.md",
+        "## What checks the rules",
+        5,
+        &checks,
+    );
 }
 
 #[test]
