@@ -60,21 +60,16 @@ type AnswersById = Result<Vec<MachineAnswer>, ResolveError>;
 #[derive(Debug, Clone)]
 pub struct Directory {
     io: Arc<Io>,
-    queries: Arc<Mutex<Vec<Entry>>>,
+    queries: Arc<Mutex<Vec<Arc<Source>>>>,
     by_id: Arc<Paced<AnswersById>>,
     queue: Arc<Semaphore>,
-}
-
-#[derive(Debug)]
-struct Entry {
-    asked_at: Instant,
-    source: Arc<Source>,
 }
 
 /// One query, and its lists.
 #[derive(Debug)]
 struct Source {
     query: Query,
+    asked_at: Mutex<Instant>,
     lists: Paced<Arc<ProviderList>>,
     /// Set once an enrolment needs them, because they may cost a request for each machine.
     needs_serials: AtomicBool,
@@ -204,8 +199,8 @@ impl Directory {
 
     /// Ends the pauses after refused credentials, because an operator may have corrected them.
     pub fn forget_refusals(&self) {
-        for entry in lock(&self.queries).iter() {
-            entry.source.lists.change(|history| {
+        for source in lock(&self.queries).iter() {
+            source.lists.change(|history| {
                 if history.last.as_ref().is_some_and(|list| list.was_refused()) {
                     history.pace = Pace::default();
                 }
@@ -215,31 +210,27 @@ impl Directory {
 
     /// See [`Pace::forget_throttling`].
     pub fn forget_throttling(&self) {
-        for entry in lock(&self.queries).iter() {
-            let lists = &entry.source.lists;
+        for source in lock(&self.queries).iter() {
+            let lists = &source.lists;
             lists.change(|history| history.pace.forget_throttling());
         }
     }
 
     fn source(&self, query: &Query) -> Arc<Source> {
         let mut queries = lock(&self.queries);
-        queries.retain(|entry| entry.asked_at.elapsed() < FORGOTTEN_AFTER);
-        let known = queries.extract_if(.., |entry| entry.source.query == *query);
-        let source = known.last().map_or_else(
-            || {
-                Arc::new(Source {
-                    query: query.clone(),
-                    lists: Paced::new(),
-                    needs_serials: AtomicBool::new(false),
-                    may_reuse: AtomicBool::new(false),
-                })
-            },
-            |entry| entry.source,
-        );
-        queries.push(Entry {
-            asked_at: Instant::now(),
-            source: Arc::clone(&source),
+        queries.retain(|source| lock(&source.asked_at).elapsed() < FORGOTTEN_AFTER);
+        if let Some(known) = queries.iter().find(|source| source.query == *query) {
+            *lock(&known.asked_at) = Instant::now();
+            return Arc::clone(known);
+        }
+        let source = Arc::new(Source {
+            query: query.clone(),
+            asked_at: Mutex::new(Instant::now()),
+            lists: Paced::new(),
+            needs_serials: AtomicBool::new(false),
+            may_reuse: AtomicBool::new(false),
         });
+        queries.push(Arc::clone(&source));
         source
     }
 

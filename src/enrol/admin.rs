@@ -11,7 +11,7 @@ use quorate_base::acl::NodeRights;
 use quorate_base::telemetry::rfc3339;
 use quorate_base::tls::make::certificate_pem;
 use quorate_base::tls::sha256;
-use quorate_base::types::{JoinTokenText, MemberStatus};
+use quorate_base::types::{JoinTokenText, MemberStatus, join_with};
 use quorate_raft::Freshness;
 use quorate_state::enrolment::{
     Change, ContactStatus, Digest, GroupMember, JoinToken, Method, NodeCa, Record, Replacement,
@@ -393,12 +393,8 @@ fn show_token(digest: &Digest, token: &JoinToken, rights: Option<&NodeRights>) -
 fn show_root(ca: &NodeCa, is_active: bool) -> Option<Value> {
     let (_, parsed) = X509Certificate::from_der(&ca.certificate).ok()?;
     let pairs = |bytes: &[u8]| {
-        bytes
-            .chunks(1)
-            .take(20)
-            .map(|it| HEXLOWER.encode(it))
-            .collect::<Vec<_>>()
-            .join(":")
+        let digits = bytes.iter().take(20).map(|byte| format!("{byte:02x}"));
+        join_with(digits, ":")
     };
     let time = |at: i64| rfc3339(at.unsigned_abs().saturating_mul(1_000));
     Some(json!({

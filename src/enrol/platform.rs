@@ -38,15 +38,6 @@ impl Issuer {
         server: &impl Server,
         operation: Operation,
     ) -> Verdict {
-        let is_unavailable = |it: &Verdict| {
-            matches!(
-                it,
-                Err(Denial {
-                    failure: Failure::Unavailable(_),
-                    ..
-                })
-            )
-        };
         let own = self.verify_here(&operation).await;
         if !is_unavailable(&own) {
             return own;
@@ -79,4 +70,8 @@ impl Issuer {
         let policy = self.policy.current();
         policy.rule_set.of(&admitted.method).is_some()
     }
+}
+
+const fn is_unavailable(verdict: &Verdict) -> bool {
+    matches!(verdict, Err(denial) if matches!(denial.failure, Failure::Unavailable(_)))
 }

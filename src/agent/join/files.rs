@@ -7,9 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesUnordered;
+use futures_util::stream::{self, BoxStream, SelectAll, StreamExt as _};
 use quorate_autojoin::join::SourceId;
 use quorate_providers::Query;
 use tokio::time::{Instant, sleep};
@@ -24,43 +22,29 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// last read's duration times this factor.
 const READ_TIME_FACTOR: u32 = 20;
 
-/// The result of polling the address files of one `retry_join` entry, and how long the read took.
-struct PollResult {
-    source: SourceId,
-    query: Query,
-    hosts: Option<HostList>,
-    took: Duration,
-}
+/// The reads of one source's files. A read that fails has no hosts.
+type Polls = BoxStream<'static, (SourceId, Option<HostList>)>;
 
 /// The join sources that are files.
 pub(super) struct Files {
-    lookup: Lookup,
-    /// The hosts in each source's files as of its last join attempt. A value is `None` until those
-    /// files have been read successfully.
-    contents: BTreeMap<SourceId, Option<HostList>>,
-    polls: FuturesUnordered<BoxFuture<'static, PollResult>>,
+    /// The hosts that each source had at its last join attempt.
+    contents: BTreeMap<SourceId, HostList>,
+    polls: SelectAll<Polls>,
 }
 
 impl Files {
     pub(super) fn new(lookup: &Lookup, sources: impl Iterator<Item = (SourceId, Query)>) -> Self {
-        let mut files = Self {
-            lookup: lookup.clone(),
+        let polls = sources.map(|(source, query)| poll(lookup.clone(), source, query));
+        Self {
             contents: BTreeMap::new(),
-            polls: FuturesUnordered::new(),
-        };
-        for (source, query) in sources {
-            files.contents.insert(source, None);
-            files.schedule_poll(source, query, POLL_INTERVAL);
+            polls: polls.collect(),
         }
-        files
     }
 
     /// Records the hosts that were read from `source` for a join attempt. Later polls compare
     /// against them to detect an edited file.
     pub(super) fn note(&mut self, source: SourceId, hosts: &HostList) {
-        if let Some(contents) = self.contents.get_mut(&source) {
-            *contents = Some(hosts.clone());
-        }
+        self.contents.insert(source, hosts.clone());
     }
 
     /// Waits until a file of join addresses has changed since the last join attempt, and returns
@@ -71,29 +55,24 @@ impl Files {
     /// No change is missed if the future is dropped.
     pub(super) async fn changed(&mut self) -> Option<SourceId> {
         loop {
-            let poll = self.polls.next().await?;
-            let contents = self.contents.get(&poll.source)?;
-            let has_changed = poll.hosts.is_some() && poll.hosts != *contents;
-            let pause = POLL_INTERVAL.max(poll.took.saturating_mul(READ_TIME_FACTOR));
-            self.schedule_poll(poll.source, poll.query, pause);
-            if has_changed {
-                return Some(poll.source);
+            let (source, hosts) = self.polls.next().await?;
+            if hosts.is_some() && hosts.as_ref() != self.contents.get(&source) {
+                return Some(source);
             }
         }
     }
+}
 
-    fn schedule_poll(&self, source: SourceId, query: Query, pause: Duration) {
-        let lookup = self.lookup.clone();
-        self.polls.push(Box::pin(async move {
+fn poll(lookup: Lookup, source: SourceId, query: Query) -> Polls {
+    let read_after = move |pause| {
+        let (lookup, query) = (lookup.clone(), query.clone());
+        async move {
             sleep(pause).await;
             let began = Instant::now();
             let hosts = lookup.hosts(&query).await;
-            PollResult {
-                source,
-                query,
-                hosts,
-                took: began.elapsed(),
-            }
-        }));
-    }
+            let next_pause = POLL_INTERVAL.max(began.elapsed().saturating_mul(READ_TIME_FACTOR));
+            Some(((source, hosts), next_pause))
+        }
+    };
+    stream::unfold(POLL_INTERVAL, read_after).boxed()
 }
