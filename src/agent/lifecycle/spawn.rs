@@ -19,9 +19,7 @@ use crate::join::{self, JoinDriver, SourceStatus, Sources};
 use crate::leader::Reconciler;
 use crate::listeners::server_port::ServerPort;
 use crate::membership::evidence::Evidence;
-use crate::membership::{
-    adopt, cluster_id, conflicts, duplicate, generation, lost_cluster, member_log,
-};
+use crate::membership::{adopt, cluster_id, conflicts, duplicate, generation, member_log};
 use crate::node::coordinate;
 use crate::peers::Prober;
 use crate::peers::datacenters::Datacenters;
@@ -117,8 +115,6 @@ pub(super) fn client(components: &Arc<Components>, tasks: &Tasks, prober: Prober
     tasks.spawn("correction", correction);
     let adoption = adopt::run(gossip.clone(), Arc::clone(membership), evidence.clone());
     tasks.spawn("adopt", adoption);
-    let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership));
-    tasks.spawn("lost-cluster", warning);
     if !components.access.tokens.inherits() {
         let it = Arc::clone(components);
         tasks.spawn("servers-policy", async move {

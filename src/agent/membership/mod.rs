@@ -8,5 +8,4 @@ pub(crate) mod duplicate;
 pub(crate) mod evidence;
 pub(crate) mod generation;
 pub(crate) mod gossip_keys;
-pub(crate) mod lost_cluster;
 pub(crate) mod member_log;
