@@ -54,6 +54,8 @@ pub enum Plan {
     Rejoin(BTreeSet<RaftId>),
     /// An interrupted recovery has held survivors that a quorum now needs.
     Release,
+    /// This blank server restarts with the data that it has set aside in this folder.
+    TakeBack(String),
     /// The restore that has begun uses this backup instead.
     ChangeBackup(Name),
 }
@@ -184,14 +186,19 @@ impl Member {
 
 pub fn plan(facts: &Facts, choice: Choice) -> Result<Plan, Obstacle> {
     let planner = Planner { facts, choice };
-    match &facts.member {
-        Some(member) => planner.as_member(member),
-        None if facts.running.is_empty() => {
+    let set_aside = facts.set_aside.clone();
+    match (
+        &facts.member,
+        set_aside.filter(|_| choice.source == Source::Own),
+    ) {
+        (Some(member), _) => planner.as_member(member),
+        (None, Some(folder)) => Ok(Plan::TakeBack(folder)),
+        (None, None) if facts.running.is_empty() => {
             let mut lost = &facts.strangers | &facts.held;
             lost.extend(choice.cluster);
             planner.without_disks(lost, BTreeMap::new())
         }
-        None => Err(Obstacle::ServersRun(facts.running.clone())),
+        (None, None) => Err(Obstacle::ServersRun(facts.running.clone())),
     }
 }
 

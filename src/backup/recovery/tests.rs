@@ -39,6 +39,7 @@ fn blank() -> Facts {
         newest: None,
         store_error: None,
         backup_elsewhere: None,
+        set_aside: None,
         existing_machines: Vec::new(),
         strangers: BTreeSet::new(),
         running: Vec::new(),
@@ -215,6 +216,16 @@ fn blank_server_restores_its_store_and_lets_no_stray_client_in() {
     assert_eq!(succession(&facts, from(foreign)).old, OTHER);
     facts.released = [OTHER].into();
     assert_eq!(obstacle(&facts, foreign), Obstacle::Released(OTHER));
+}
+
+#[test]
+fn data_that_was_set_aside_comes_back_only_on_request() {
+    let mut facts = blank();
+    facts.strangers = [OLD].into();
+    facts.set_aside = Some("former-1".to_owned());
+    assert_eq!(obstacle(&facts, Source::Newest), Obstacle::NoData);
+    let expected = Plan::TakeBack("former-1".to_owned());
+    assert_eq!(plan(&facts, from(Source::Own)), Ok(expected));
 }
 
 #[test]

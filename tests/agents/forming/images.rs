@@ -112,7 +112,13 @@ async fn servers_that_all_lost_their_data_wait_for_the_operator() {
     for server in &servers {
         says(server, command).await;
     }
-    change_all(&mut servers, "mv raft raft.new && mv former-*/* .").await;
+    let refused = world.run_recover(1, "").await;
+    assert!(refused.stderr.contains("-keep takes back"), "{refused:?}");
+    // The third server is added as a new one, once these two have a quorum.
+    for n in [1, 2] {
+        world.recover(n, "-keep").await;
+    }
+    vote(&servers.iter().collect::<Vec<_>>()).await;
     cluster.holds(&servers[0]).await;
     eventually("the former node ids are forgotten", || async {
         let members = client.get_json("/v1/agent/members").await;

@@ -26,7 +26,8 @@ use tokio::time::{Instant, sleep};
 use self::survey::Survey;
 use super::{SHARE_INTERVAL, TIMEOUT};
 use crate::components::Components;
-use crate::server::recover::SUCCESSION;
+use crate::error::End;
+use crate::server::recover::{SUCCESSION, former};
 
 /// How often the server that took the command checks whether the others have its record.
 const SHARED_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -100,6 +101,7 @@ impl Command<'_> {
         match plan {
             Plan::ChangeBackup(name) => self.change_backup(*name).await,
             Plan::Release => self.tell_all(survey, SurvivorStep::Release).await,
+            Plan::TakeBack(folder) => self.take_back(folder.clone()).await,
             Plan::Rejoin(_) => self.give_up(survey).await,
             Plan::Succeed {
                 succession,
@@ -115,18 +117,35 @@ impl Command<'_> {
             }
             Plan::Succeed { succession, .. } => {
                 Box::pin(self.hold_survivors(plan, survey, choice)).await?;
-                match survey.best_first().first() {
-                    // The others rejoin once they meet its cluster, also if this server fails now.
-                    Some(best) if succession.data == Data::Disk => {
-                        self.tell(survey, *best, SurvivorStep::Continue).await
-                    }
-                    _ => {
-                        self.remember(succession).await?;
-                        self.give_up(survey).await
-                    }
-                }
+                self.replace_quorum(succession, survey).await
             }
         }
+    }
+
+    /// Goes on once the survivors are held.
+    async fn replace_quorum(
+        &self,
+        succession: &Succession,
+        survey: &Survey,
+    ) -> Result<(), NodeError> {
+        match survey.best_first().first() {
+            // The others rejoin once they meet its cluster, also if this server fails now.
+            Some(best) if succession.data == Data::Disk => {
+                self.tell(survey, *best, SurvivorStep::Continue).await
+            }
+            _ => {
+                self.remember(succession).await?;
+                self.give_up(survey).await
+            }
+        }
+    }
+
+    async fn take_back(&self, folder: String) -> Result<(), NodeError> {
+        let Components { dir, end, .. } = self.components;
+        let stored = dir.work(move |dir| former::take_back_at_start(dir, &folder));
+        stored.await.map_err(failed)?;
+        let _already_ending = end.try_send(End::Restart);
+        Ok(())
     }
 
     /// Takes all survivors out of raft, and then looks again. From then on no server that returns can

@@ -23,6 +23,7 @@ use super::Command;
 use super::store::STORE_TIMEOUT;
 use crate::components::Components;
 use crate::membership::conflicts::FRESH;
+use crate::server::recover::former;
 
 /// How long a survivor may take to replay its log, or to write a record.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -66,6 +67,7 @@ impl Command<'_> {
             facts: Facts {
                 own: components.as_server(self.raft.status().id),
                 member: None,
+                set_aside: None,
                 manifest: None,
                 newest: None,
                 store_error: None,
@@ -92,6 +94,9 @@ impl Command<'_> {
             survey.facts.running = running.map(|server| server.name.to_string()).collect();
             survey.facts.strangers = components.heard_from_clients().await;
             survey.facts.strangers.extend(enrolling(components));
+            let heard = components.follower().await.heard;
+            let found = components.dir.work(move |dir| former::find(dir, &heard));
+            survey.facts.set_aside = found.await;
         }
         survey.facts.strangers.retain(|old| !is_released(old));
         survey

@@ -15,6 +15,10 @@ pub(super) fn report(
     planned: Result<&Plan, &Obstacle>,
     reset: Reset<'_>,
 ) -> RecoveryReport {
+    let set_aside = survey.facts.set_aside.as_ref();
+    let hint = set_aside.map_or_default(|folder| {
+        format!(". This server has kept data in {folder}, which -keep takes back")
+    });
     match planned {
         Ok(plan) => RecoveryReport {
             lines: describe(plan, survey),
@@ -26,7 +30,7 @@ pub(super) fn report(
             ..RecoveryReport::default()
         },
         Err(obstacle) => RecoveryReport {
-            obstacle: Some(explain(obstacle, survey, reset)),
+            obstacle: Some(explain(obstacle, survey, reset) + &hint),
             ..RecoveryReport::default()
         },
     }
@@ -59,6 +63,11 @@ fn describe(plan: &Plan, survey: &Survey) -> Vec<String> {
             format!("An interrupted recovery holds servers of cluster {own}, which has a majority."),
             "If a server that does not answer has continued the cluster, start it instead. Otherwise:",
             "let the held servers take part again".to_owned(),
+        ),
+        Plan::TakeBack(folder) => (
+            format!("This server has set its data aside in {folder}."),
+            "If another server has a copy of this data directory, do not go on. Otherwise:",
+            "restart with that data".to_owned(),
         ),
         Plan::ChangeBackup(name) => (
             format!("Cluster {own} has not restored its backup yet."),
@@ -168,6 +177,7 @@ pub(super) fn outcome(plan: &Plan, survey: &Survey) -> String {
     let seconds = OBJECTION_TIME.as_secs();
     let outcome = match plan {
         Plan::Rejoin(_) => "The servers restart as new ones, and keep their data in a folder `former-*`".to_owned(),
+        Plan::TakeBack(_) => "The server restarts. Repeat this on the other servers".to_owned(),
         Plan::Release => "The servers take part in their cluster again".to_owned(),
         Plan::ChangeBackup(name) => format!("The servers restore {}", url(*name, survey)),
         Plan::Succeed { backup: Some(name), succession, .. } => format!(

@@ -11,7 +11,7 @@ use quorate_base::host::create_private_dir;
 use super::RecoverError;
 
 /// Raft's directory in the data directory.
-const RAFT: &str = "raft";
+pub(super) const RAFT: &str = "raft";
 /// Extension of the agent's state files. They are small, so all of them are copied.
 const RECORD: &str = "record";
 
@@ -125,7 +125,7 @@ fn make_dir(dir: &Path) -> Result<(), RecoverError> {
     create_private_dir(dir).map_err(RecoverError::file("create", dir))
 }
 
-fn list(dir: &Path) -> Result<Vec<PathBuf>, RecoverError> {
+pub(super) fn list(dir: &Path) -> Result<Vec<PathBuf>, RecoverError> {
     fs::read_dir(dir)
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect())
         .map_err(RecoverError::file("list", dir))

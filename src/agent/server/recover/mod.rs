@@ -10,6 +10,7 @@
 //! see ADR 12.
 
 mod backup;
+pub(crate) mod former;
 mod peers_json;
 mod steps;
 
@@ -108,14 +109,18 @@ pub fn apply(dir: &Path) -> Result<Done, BrokenOff> {
     begun?.finish()
 }
 
+/// Takes back data that was set aside, if the operator has asked for that.
 /// Deletes a `peers.json` that was created before the server's first start, so that it is not
 /// mistaken for raft data. Call this at startup before loading the raft id. Does blocking I/O.
 ///
 /// # Errors
 /// See [`RecoverError`]; the agent must not start then.
 pub(crate) fn before_ids(dir: &DataDir) -> Result<(), RecoverError> {
-    dir.path()
-        .map_or(Ok(()), peers_json::remove_before_first_start)
+    let Some(path) = dir.path() else {
+        return Ok(());
+    };
+    former::take_back(dir, path)?;
+    peers_json::remove_before_first_start(path)
 }
 
 /// Called at an agent's start before raft is opened: finishes an interrupted recovery, and applies
