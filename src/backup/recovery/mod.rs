@@ -91,6 +91,10 @@ pub enum Obstacle {
     Restoring,
     /// These servers have a cluster's data, so the command belongs there.
     ServersRun(Vec<String>),
+    /// This cluster has replaced the server's, and has a leader.
+    SuccessorRuns(ClusterId),
+    /// The store names a successor, and the old cluster has no leader that could challenge it.
+    ReplacedMinority,
     MajorityAnswers,
     /// These survivors answer, but cannot be compared or held.
     CannotHold(Vec<String>),
@@ -234,7 +238,11 @@ impl Planner<'_> {
             require(choice.source == Source::Newest, Obstacle::UnfitSource)?;
             let servers = member.servers.iter().map(|server| server.raft_id);
             Ok(Plan::Rejoin(servers.collect()))
+        } else if let Some(successor) = member.successor {
+            Err(Obstacle::SuccessorRuns(successor))
         } else if !member.has_leader() {
+            // Only a leader asks the store, so nothing else would let the successor object.
+            require(!is_replaced || choice.is_forced, Obstacle::ReplacedMinority)?;
             self.after_lost_quorum(member)
         } else if member.is_held() {
             Ok(Plan::Release)
@@ -369,8 +377,7 @@ impl Planner<'_> {
             _ => return Err(Obstacle::UnfitSource),
         }
         let in_store = self.facts.manifest.as_ref();
-        let old = in_store.map(|manifest| manifest.cluster);
-        let old = old.or(member.successor).unwrap_or(member.cluster);
+        let old = in_store.map_or(member.cluster, |manifest| manifest.cluster);
         Ok(Plan::of(Succession::new(old, Data::Disk)))
     }
 
@@ -388,7 +395,7 @@ impl Planner<'_> {
         let lost = match (choice.cluster, in_store) {
             (Some(named), _) if named != own => [named].into(),
             _ if !facts.held.is_empty() => facts.held.clone(),
-            (_, Some(old)) => [old].into(),
+            (_, Some(old)) if old == own || facts.running.is_empty() => [old].into(),
             _ if facts.strangers.is_empty() && !facts.running.is_empty() => {
                 return Err(Obstacle::ServersRun(facts.running.clone()));
             }

@@ -256,13 +256,35 @@ fn later_cluster_and_existing_machines_need_force() {
 }
 
 #[test]
-fn replaced_server_rejoins_unless_its_data_is_to_be_kept() {
+fn replaced_server_rejoins_and_goes_on_only_if_the_successor_can_object() {
     let mut facts = serving();
     member(&mut facts).successor = Some(OTHER);
     let rejoin = Plan::Rejoin([RaftId::new(1)].into());
     assert_eq!(plan(&facts, Choice::default()), Ok(rejoin));
+    let keep = Choice {
+        source: Source::Own,
+        ..FORCED
+    };
+    assert_eq!(plan(&facts, keep), Err(Obstacle::SuccessorRuns(OTHER)));
+
+    member(&mut facts).successor = None;
+    member(&mut facts).is_fenced = true;
+    facts.manifest = Some(Manifest::new(OTHER));
     let expected = Succession::new(OTHER, Data::Disk);
     assert_eq!(succession(&facts, from(Source::Own)), expected);
+    member(&mut facts).servers = vec![survivor(1, 3, at(1, 5))];
+    assert_eq!(obstacle(&facts, Source::Own), Obstacle::ReplacedMinority);
+    assert_eq!(succession(&facts, keep).old, OLD);
+}
+
+#[test]
+fn store_is_not_taken_from_a_cluster_whose_servers_answer() {
+    let mut facts = serving();
+    facts.manifest = Some(Manifest::new(OTHER));
+    assert_eq!(succession(&facts, Choice::default()).old, OTHER);
+    facts.running = vec!["s2".to_owned()];
+    let found = obstacle(&facts, Source::Newest);
+    assert!(matches!(found, Obstacle::ServersRun(_)));
 }
 
 #[test]

@@ -118,7 +118,6 @@ async fn servers_that_all_lost_their_data_wait_for_the_operator() {
     for n in [1, 2] {
         world.recover(n, "-keep").await;
     }
-    vote(&servers.iter().collect::<Vec<_>>()).await;
     cluster.holds(&servers[0]).await;
     eventually("the former node ids are forgotten", || async {
         let members = client.get_json("/v1/agent/members").await;

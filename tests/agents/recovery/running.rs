@@ -67,6 +67,9 @@ async fn old_server_that_returns_joins_the_successor_after_one_command() {
     servers[1].restart();
     explains(&servers[1], &["cluster-conflict"]).await;
     assert_eq!(servers[1].cluster_id().await, old);
+    world.recovery_plan(2, "").await;
+    let fork = world.run_recover(2, "-keep -force").await;
+    assert!(fork.stderr.contains("has a leader"), "{fork:?}");
     let output = world.recover(2, "").await;
     assert!(output.contains("was replaced"), "{output}");
     servers[1].holds("after").await;

@@ -147,7 +147,9 @@ impl Command<'_> {
             };
             if theirs != cluster {
                 facts.strangers.remove(&theirs);
-                facts.running.push(addr.to_string());
+                if !facts.released.contains(&theirs) {
+                    facts.running.push(addr.to_string());
+                }
                 continue;
             }
             let asked = call::survivor().send(components.router.pool(), addr, ANSWER_TIMEOUT);

@@ -144,7 +144,9 @@ fn action(
         Data::File => {
             "restore the file, and then let the clients in; later writes are lost".to_owned()
         }
-        Data::Empty => "start an empty cluster; keys, sessions and ACLs are lost".to_owned(),
+        Data::Empty => {
+            "start an empty cluster; keys, sessions, ACLs and groups of clients are lost".to_owned()
+        }
     };
     if has_survivors {
         return format!("set the data of these servers aside, and {action}");
@@ -216,6 +218,12 @@ fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
              have just failed, try again in a minute",
             short_list(servers)
         ),
+        Obstacle::SuccessorRuns(successor) => format!(
+            "cluster {successor} has replaced this one, and has a leader. Stop its servers first, or leave out -keep"
+        ),
+        Obstacle::ReplacedMinority => "the store records that this cluster was replaced. Start most of its \
+            servers, so that the successor can object. Add -force only if the successor is gone for good"
+            .to_owned(),
         Obstacle::MajorityAnswers => "most voters answer, so the cluster needs no recovery; `quorate status` \
             says why it has no leader. Add -force only if they cannot elect one"
             .to_owned(),
