@@ -113,7 +113,7 @@ pub enum Obstacle {
     CopiedStore,
     /// This cluster's clients were let in without its backup.
     Released(ClusterId),
-    /// Clients belong to this later cluster.
+    /// This later cluster has clients or backups.
     Outdated(ClusterId),
     /// The moved disks lack writes that this backup has.
     Behind(Name),
@@ -399,13 +399,13 @@ impl Planner<'_> {
             _ if facts.strangers.is_empty() && !facts.running.is_empty() => {
                 return Err(Obstacle::ServersRun(facts.running.clone()));
             }
-            _ => {
-                let is_later = |other: &&ClusterId| other.successor(0).succeeds(own);
-                self.check_none_is_later(facts.strangers.iter().find(is_later))?;
-                facts.strangers.clone()
-            }
+            _ => facts.strangers.clone(),
         };
         require(!lost.is_empty(), Obstacle::NothingLost)?;
+        // A fork has the same number as this cluster.
+        let is_later = |other: &&ClusterId| **other != own && other.successor(0).succeeds(own);
+        let is_named = choice.cluster.is_some() || !facts.held.is_empty();
+        self.check_none_is_later(lost.iter().find(is_later).filter(|_| !is_named))?;
         let takes_store =
             |manifest: &Manifest| manifest.cluster != own && lost.contains(&manifest.cluster);
         if facts.manifest.as_ref().is_some_and(takes_store) {

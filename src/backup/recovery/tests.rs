@@ -253,6 +253,10 @@ fn later_cluster_and_existing_machines_need_force() {
     facts.strangers = [later].into();
     assert_eq!(obstacle(&facts, Source::Newest), Obstacle::Outdated(later));
     assert_eq!(succession(&facts, FORCED).old, later);
+
+    let mut facts = with_backup(serving(), 10);
+    facts.manifest.as_mut().unwrap().rivals = [later].into();
+    assert_eq!(obstacle(&facts, Source::Own), Obstacle::Outdated(later));
 }
 
 #[test]

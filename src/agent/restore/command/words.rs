@@ -258,7 +258,7 @@ fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
             format!("{line}. {advice}")
         }
         Obstacle::Outdated(later) => format!(
-            "the data here is outdated: clients belong to its successor {later}. Start that cluster's \
+            "the data here is outdated: its successor {later} has clients or backups. Start that cluster's \
              servers, or give these its backup.url. Add -force only to give up all of its writes"
         ),
         Obstacle::Behind(name) => format!(
