@@ -14,7 +14,7 @@ use quorate_state::enrolment::{
 };
 use quorate_state::{Applied, SERF_HEALTH};
 
-use super::decide::{Admitted, Candidate, Claim, Holder, Lists, Refusal, Rule, Step};
+use super::decide::{Admitted, Candidate, Claim, Holder, Lists, Origin, Refusal, Rule, Step};
 use super::inventory::{Reader, Turn};
 use super::issuer::{JOINING_MS, check_form};
 use super::message::{Caller, Proof, Request};
@@ -78,6 +78,10 @@ impl Issuer {
         };
         let holder = |name: &NodeName| self.holder(name, request, caller);
         let refuse = |refusal: &Refusal| remedy::refuse(refusal, request, caller, &policy);
+        // Before the proof, because the client's group is in the data that is yet to be restored.
+        if candidate.origin == (Origin::Predecessor { may_follow: false }) {
+            return Err(refuse(&Refusal::ClientsHeld));
+        }
         let (mut lists, mut turns) = (Lists::new(), BTreeMap::<String, Turn>::new());
         let is_renewal = {
             let situation = policy.situation(&state, &lists, &holder);
