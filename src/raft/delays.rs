@@ -44,6 +44,20 @@ pub(super) struct StoredDelay {
 /// The start of a key's SHA-256, which is the same on every server.
 type KeyHash = [u8; 8];
 
+/// Stands for all keys.
+const ANY_KEY: KeyHash = [0; 8];
+
+impl StoredDelay {
+    /// Keeps all keys from being locked, if the delay is not zero.
+    pub(super) fn of_all_keys(remaining: Duration) -> Option<Self> {
+        let key_hash = ANY_KEY;
+        (!remaining.is_zero()).then_some(Self {
+            key_hash,
+            remaining,
+        })
+    }
+}
+
 fn hash(key: &str) -> KeyHash {
     let sum = digest(&SHA256, key.as_bytes());
     sum.as_ref().first_chunk().copied().unwrap_or_default()
@@ -94,7 +108,7 @@ impl LockDelays {
     /// Whether the key's lock delay is still in effect.
     pub(super) fn is_active(&self, key: &str) -> bool {
         let (key_hash, table) = (hash(key), lock(&self.0));
-        let until = table.until.get(&key_hash);
+        let until = table.until.get(&key_hash).max(table.until.get(&ANY_KEY));
         until.is_some_and(|until| *until > Instant::now())
     }
 

@@ -15,12 +15,15 @@ use std::path::{Path, PathBuf};
 use openraft::{EntryPayload, Membership};
 use quorate_base::host::Location;
 use quorate_base::types::RaftId;
-use quorate_state::State;
+use quorate_state::{SessionsOf, State};
 use serde::{Deserialize, Serialize};
 
+use super::delays::StoredDelay;
 use super::log::{LogError, LogStore, Scan, drop_entries};
 use super::snapshot::{self, SnapshotError};
-use super::type_config::{Entry, LogId, Peer, SnapshotMeta, StoredMembership, index_and_term};
+use super::type_config::{
+    Contents, Entry, LogId, Peer, SnapshotMeta, StoredMembership, index_and_term,
+};
 
 /// A failure to read or rewrite the raft data.
 #[derive(Debug, thiserror::Error)]
@@ -175,11 +178,13 @@ pub fn write_snapshot(
         last_log_id: end,
         last_membership: StoredMembership::new(end, membership),
     };
-    Ok(snapshot::replace(
-        &snapshot_dir(dir),
-        &meta,
-        &replay.state.into(),
-    )?)
+    // Any session may hold a lock that only the lost servers knew of.
+    let sessions = replay.state.sessions(&SessionsOf::All);
+    let longest = sessions.iter().map(|entry| entry.session.lock_delay).max();
+    let mut contents = Contents::from(replay.state);
+    let delay = longest.and_then(StoredDelay::of_all_keys);
+    contents.lock_delays.extend(delay);
+    Ok(snapshot::replace(&snapshot_dir(dir), &meta, &contents)?)
 }
 
 /// The state after the whole log. Its last entries may have been acknowledged, although this server

@@ -77,6 +77,22 @@ async fn old_server_that_returns_joins_the_successor_after_one_command() {
 }
 
 #[tokio::test]
+async fn no_lock_is_granted_within_the_longest_lock_delay_after_a_recovery() {
+    let world = World::new();
+    let mut servers = three_with_data(&world).await;
+    let created = servers[0].put("/v1/session/create", r#"{"LockDelay": "60s"}"#);
+    let created: serde_json::Value = serde_json::from_str(&created.await.1).unwrap();
+    let acquire = format!("/v1/kv/lock?acquire={}", created["ID"].as_str().unwrap());
+    servers[0].write("later", "1").await;
+    servers[0].holds("later").await;
+    kill(&mut servers[1..]).await;
+    world.recover(1, "").await;
+    servers[0].write("after", "1").await;
+    let (status, granted) = servers[0].put(&acquire, "").await;
+    assert_eq!((status, granted.trim()), (200, "false"));
+}
+
+#[tokio::test]
 async fn plan_is_applied_only_through_the_socket_and_while_its_facts_hold() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
