@@ -96,7 +96,7 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
             ),
             format!(
                 "If it was replaced, give {name} the current token of its group. Otherwise add it to a group \
-                 with `quorate secure-join admit -join-token-file=FILE`. If you have a rule for it in a \
+                 by adding `-join-token-file=FILE` to that group's `quorate secure-join admit`. If you have a rule for it in a \
                  file, give all servers its rule instead, and run `quorate reload` on each."
             ),
         ),

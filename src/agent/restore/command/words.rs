@@ -199,7 +199,19 @@ pub(super) fn outcome(plan: &Plan, survey: &Survey) -> String {
             _ => format!("Cluster {} is replaced. Its clients follow once this cluster has a leader", succession.old),
         },
     };
-    format!("{outcome}. `quorate status` shows how far it is")
+    let is_empty = survey
+        .facts
+        .member
+        .as_ref()
+        .is_none_or(|member| !member.has_data);
+    let lacks_groups = matches!(plan, Plan::Succeed { succession, survivors, .. }
+        if succession.data == Data::Empty || succession.data == Data::Disk && is_empty && survivors.is_empty());
+    let groups = if lacks_groups {
+        ". Those of a group follow once `quorate secure-join admit` has admitted it again"
+    } else {
+        ""
+    };
+    format!("{outcome}{groups}. `quorate status` shows how far it is")
 }
 
 fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
