@@ -73,7 +73,8 @@ struct Source {
     lists: Paced<Arc<ProviderList>>,
     /// Set once an enrolment needs them, because they may cost a request for each machine.
     needs_serials: AtomicBool,
-    may_reuse: AtomicBool,
+    /// How old the last list may be to serve the next [`Directory::list`].
+    reuse: Mutex<Option<Duration>>,
 }
 
 /// What the cloud has answered for one machine's id.
@@ -116,10 +117,11 @@ impl Directory {
     /// A new list if the pace allows a call now, and otherwise the last one.
     pub async fn list(&self, query: &Query, asker: Asker) -> Turn<Arc<ProviderList>> {
         let source = self.source(query);
-        if source.may_reuse.swap(false, Ordering::Relaxed) {
+        let reuse = lock(&source.reuse).take();
+        if let Some(age_max) = reuse {
             let known = source
                 .lists
-                .peek(asker, Instant::now().checked_sub(REUSED_FOR));
+                .peek(asker, Instant::now().checked_sub(age_max));
             if known.is_fresh && known.last.as_ref().is_some_and(|list| list.answer.is_ok()) {
                 return known;
             }
@@ -192,14 +194,16 @@ impl Directory {
         self.by_id.peek(Asker::Duty, None).next_in.is_zero()
     }
 
-    /// Lets the next [`Self::list`] return the last list without a call, if that was one.
-    pub fn reuse(&self, query: &Query) {
-        self.source(query).may_reuse.store(true, Ordering::Relaxed);
+    /// Lets the next [`Self::list`] return the last list without a call, if that was one, and is at most
+    /// `age_max` and ten minutes old.
+    pub fn reuse(&self, query: &Query, age_max: Duration) {
+        *lock(&self.source(query).reuse) = Some(age_max.min(REUSED_FOR));
     }
 
-    /// Ends the pauses after refused credentials, because an operator may have corrected them.
+    /// Ends the pauses after refused credentials and any reuse, because an operator may have corrected them.
     pub fn forget_refusals(&self) {
         for source in lock(&self.queries).iter() {
+            *lock(&source.reuse) = None;
             source.lists.change(|history| {
                 if history.last.as_ref().is_some_and(|list| list.was_refused()) {
                     history.pace = Pace::default();
@@ -228,7 +232,7 @@ impl Directory {
             asked_at: Mutex::new(Instant::now()),
             lists: Paced::new(),
             needs_serials: AtomicBool::new(false),
-            may_reuse: AtomicBool::new(false),
+            reuse: Mutex::default(),
         });
         queries.push(Arc::clone(&source));
         source

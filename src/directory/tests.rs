@@ -125,7 +125,7 @@ async fn list_is_reused_once_and_only_while_it_is_recent() {
         (true, REUSED_FOR * 2, 1),
     ] {
         if is_reused {
-            directory.reuse(&cloud());
+            directory.reuse(&cloud(), Duration::MAX);
         }
         advance(wait).await;
         directory.list(&cloud(), CLIENT).await;

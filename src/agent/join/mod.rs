@@ -69,6 +69,9 @@ const RECHECK_PAUSE: FleetInterval = FleetInterval {
 const SERVER_REFRESH: Duration = Duration::from_mins(1);
 /// So many of those pauses last about as long as the interval of the periodic lookups.
 const RECHECKS_PER_REFRESH: u32 = 8;
+/// For how long a client that waits for its enrolment keeps a provider's list at first. Later it keeps one for
+/// half of its wait, so that it still finds servers that have replaced those.
+const LIST_KEPT_MIN: Duration = Duration::from_secs(30);
 
 /// The dependencies of a [`JoinDriver`].
 #[derive(Debug)]
@@ -127,6 +130,8 @@ pub(crate) struct JoinDriver {
     memory: StoredAddresses,
     /// The [`JoinOutcome::retry_after`] of the result that is being handled. It replaces the backoff.
     retry_after: Option<Duration>,
+    /// Since when servers answer this client without enrolling it.
+    unenrolled_since: Option<Instant>,
     /// When to repeat the lookups that the agent warns about, and how often it has done so.
     recheck_at: Option<Instant>,
     rechecks: u32,
@@ -189,6 +194,7 @@ impl JoinDriver {
             was_alone: true,
             servers_before: 0,
             retry_after: None,
+            unenrolled_since: None,
             recheck_at: None,
             rechecks: 0,
             inputs,
@@ -271,12 +277,24 @@ impl JoinDriver {
                 {
                     admission.admit(&outcome.contacted);
                 }
+                // The servers are found, so another list would rarely help. The whole fleet may be waiting.
+                if outcome.awaits_enrolment
+                    && let Some(entry) = self.sources.entry(source)
+                {
+                    let waited = self
+                        .unenrolled_since
+                        .get_or_insert_with(Instant::now)
+                        .elapsed();
+                    self.inputs
+                        .lookup
+                        .reuse(entry, LIST_KEPT_MIN.max(waited / 2));
+                }
                 status.note_join(outcome);
             }
             // All waiting clients see a server return at the same moment, and know its address.
             Detail::Answered => {
                 if let (None, Some(entry)) = (&self.inputs.raft, self.sources.entry(source)) {
-                    self.inputs.lookup.reuse(entry);
+                    self.inputs.lookup.reuse(entry, Duration::MAX);
                 }
             }
         }
@@ -289,6 +307,7 @@ impl JoinDriver {
     fn handle(&mut self, event: Event) {
         if matches!(event, Event::LeaderKnown) {
             self.inputs.lookup.directory().forget_throttling();
+            self.unenrolled_since = None;
         }
         let (engine, actions) = self.engine.clone().handle(event);
         self.engine = engine;

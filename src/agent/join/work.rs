@@ -45,6 +45,8 @@ pub(crate) struct JoinOutcome {
     pub(crate) timed_out: Vec<SocketAddr>,
     /// When the leader has asked this client to try its enrolment again.
     pub(super) retry_after: Option<Duration>,
+    /// Whether a server of this client's cluster has answered, but has not enrolled it.
+    pub(super) awaits_enrolment: bool,
 }
 
 /// Resolves a join source, such as a `retry_join` entry, to addresses. If the source queries a
@@ -121,7 +123,7 @@ pub(super) async fn join(
             GossipError::Connect { source, .. } => source.kind() == std::io::ErrorKind::TimedOut,
             other => other.is_unanswered(),
         }),
-        retry_after: None,
+        ..JoinOutcome::default()
     };
     let event = match refusal(&report).filter(|_| skipped.is_empty()) {
         Some(reason) => {
@@ -211,6 +213,8 @@ fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
         refused: refused.into_iter().collect(),
         silent: failure.silent.into(),
         retry_after: failure.retry_after,
+        awaits_enrolment: !matches!(reason, Reason::PeersUnreachable | Reason::TlsMismatch)
+            && failure.server.is_some(),
         ..JoinOutcome::default()
     };
     let failure = Failure {

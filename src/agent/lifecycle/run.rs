@@ -174,7 +174,9 @@ pub async fn pick_address(
     };
     // The join follows at once, so a second card costs a client no second call.
     if config.mode == Mode::Client {
-        sources.configured().for_each(|source| lookup.reuse(source));
+        sources
+            .configured()
+            .for_each(|source| lookup.reuse(source, Duration::MAX));
     }
     if choice.ip != config.advertise_addr {
         info!(target: "agent", addr = %choice.ip, reason = choice.reason, "picked the address to advertise");

@@ -535,3 +535,25 @@ async fn client_that_enrols_but_tries_the_wrong_port_tells_the_leader() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn client_that_waits_for_its_enrolment_keeps_its_list_of_the_servers() {
+    let mut site = Site::new().await;
+    let (api, query) = Hetzner::start().await;
+    api.lock().unwrap().set(&site.world, 1, "server", "running");
+    let token = site.group("web", "-network=192.0.2.0/24").await;
+    site.start(&[]).await;
+    let join = format!("-retry-join={query}server");
+    let began = std::time::Instant::now();
+    let client = site.agent(
+        2,
+        &[&token, &join, "-retry-interval=250ms", "-log-level=debug"],
+    );
+    eventually("the client was refused forty times", || async {
+        let log = client.log_text();
+        (log.matches("Join cluster failed").count() >= 40).then_some(())
+    })
+    .await;
+    let calls = u64::try_from(api.lock().unwrap().calls).unwrap();
+    assert!(calls <= 1 + began.elapsed().as_secs() / 30, "{calls}");
+}

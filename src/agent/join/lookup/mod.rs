@@ -276,9 +276,9 @@ impl Lookup {
     }
 
     /// Lets the next lookup of a source that calls an API return the last answer, if that was one.
-    pub(crate) fn reuse(&self, source: &Source) {
+    pub(crate) fn reuse(&self, source: &Source, age_max: Duration) {
         if let (Source::Query(query), Cost::Call) = (source, source.cost()) {
-            self.directory.reuse(query);
+            self.directory.reuse(query, age_max);
         }
     }
 
