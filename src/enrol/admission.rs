@@ -6,6 +6,7 @@ use data_encoding::HEXLOWER;
 use quorate_api::enrolment::Operation;
 use quorate_api::login::Failure;
 use quorate_base::acl::{self, ApiCaller, Body, Level, Object, Resource};
+use quorate_base::host::lock;
 use quorate_base::log::info;
 use quorate_base::tls::sha256;
 use quorate_base::types::{Announcement, Health, JoinTokenText, MemberStatus, NodeId, NodeName};
@@ -19,6 +20,7 @@ use super::inventory::{Reader, Turn};
 use super::issuer::{JOINING_MS, check_form};
 use super::message::{Caller, Proof, Request};
 use super::remedy::{self, not_enabled};
+use super::repeats::Run;
 use super::response::Reply;
 use super::room::make_room;
 use super::rules::{Denial, refused};
@@ -33,7 +35,15 @@ impl Issuer {
         caller: &Caller,
     ) -> Result<Reply, Denial> {
         check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
-        let replacement = Box::pin(self.decide(server, request, challenge, caller)).await?;
+        let run = Run::of(request, caller);
+        if let Some(run) = &run {
+            lock(&self.repeats).take_turn(run)?;
+        }
+        let decided = Box::pin(self.decide(server, request, challenge, caller)).await;
+        if let Some(run) = run {
+            lock(&self.repeats).note(run, decided.as_ref().err());
+        }
+        let replacement = decided?;
         self.end_meeting(server, caller).await;
         let state = self.raft.shared_state();
         let is_new = !replacement.replaced.is_empty()

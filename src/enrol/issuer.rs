@@ -33,6 +33,7 @@ use super::policy::{Policies, Policy};
 use super::refusals::{Refusals, RefusedNode};
 use super::relay::relay;
 use super::remedy;
+use super::repeats::Repeats;
 use super::response::{self, Details, Grant, Reply, Response};
 use super::review::Findings;
 use super::rules::{Denial, refused};
@@ -97,6 +98,7 @@ pub struct Issuer {
     connections: Semaphore,
     next_turn: Mutex<Instant>,
     pub(super) returns: Mutex<Returns>,
+    pub(super) repeats: Mutex<Repeats>,
     /// Held while links between CAs are added, so that concurrent enrolments add each once.
     pub(super) ca_turn: tokio::sync::Mutex<()>,
     /// Held while a group is changed, so that no change overwrites another.
@@ -151,6 +153,7 @@ impl Issuer {
             connections: Semaphore::new(CONNECTIONS_MAX),
             next_turn: Mutex::new(Instant::now()),
             returns: Mutex::default(),
+            repeats: Mutex::default(),
             ca_turn: tokio::sync::Mutex::default(),
             group_turn: tokio::sync::Mutex::default(),
             refusals: Mutex::default(),

@@ -35,6 +35,7 @@ mod refusals;
 mod rehearsal;
 mod relay;
 mod remedy;
+mod repeats;
 pub mod rereads;
 mod response;
 mod review;

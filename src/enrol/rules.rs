@@ -23,7 +23,7 @@ use super::remedy;
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Why a joiner is not admitted.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Denial {
     /// What the joiner learns.
     pub(super) failure: Failure,
