@@ -313,16 +313,37 @@ async fn revoke(
     let params = frees_name
         .then_some(("free-name", ""))
         .or_else(|| is_forced.then_some(("force", "")));
+    // Read first, because freeing the name renames the record. A failure must not hold up the revocation.
+    let nodes: Vec<Value> = client.get_json(NODES, &[]).await.unwrap_or_default();
+    let barred = barred(&nodes, name).unwrap_or_default();
     let path = "/v1/secure-join/revoke/";
     let got = client
         .put(path, name, params.as_slice(), Bytes::new())
         .await?;
     if !frees_name {
-        return Ok(format!("Revoked {name}"));
+        return Ok(format!("Revoked {name}{barred}"));
     }
     let renamed: String = got.json()?;
     Ok(format!(
-        "Revoked {name} and freed the name; the machine is listed as {renamed}"
+        "Revoked {name} and freed the name; the machine is listed as {renamed}{barred}"
+    ))
+}
+
+/// Further lines about the machine that a revocation bars, if the node's record names one.
+fn barred(nodes: &[Value], name: &str) -> Option<String> {
+    let text = |node: &Value, field| Some(node.get(field)?.as_str()?.to_owned());
+    let is_named =
+        |node: &&Value| text(node, "Node").is_some_and(|own| own.eq_ignore_ascii_case(name));
+    let node = nodes.iter().find(is_named)?;
+    let machine = text(node, "Machine")?;
+    let barred = format!("\nIts disk and the machine {machine} are barred.");
+    let Some(address) = text(node, "UnconfirmedAt") else {
+        return Some(barred);
+    };
+    Some(format!(
+        "{barred}\nBut {name} was last at {address}, and the servers could not confirm which machine that is. If it is \
+         another one, it is NOT barred, and can enrol with an empty disk: terminate it, or take its role or tag away. \
+         After that, `quorate secure-join forget` with the revoked record's name lets {machine} in again."
     ))
 }
 

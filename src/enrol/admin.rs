@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use quorate_api::NodeError;
 use quorate_api::enrolment::Operation;
 use quorate_base::acl::NodeRights;
+use quorate_base::host::lock;
 use quorate_base::telemetry::rfc3339;
 use quorate_base::tls::make::certificate_pem;
 use quorate_base::tls::sha256;
@@ -163,6 +164,20 @@ impl Issuer {
         contact.standing == ContactStatus::Changed || has_moved && record.method.group().is_some()
     }
 
+    /// Where a node was last seen, if its record may name another machine than the one there. It does from a
+    /// move or a reboot until a proof or a review succeeds.
+    fn unconfirmed_at(&self, state: &State, record: &Record) -> Option<IpAddr> {
+        let name = record.name.as_str();
+        let (contact, id) = (state.contact(name)?, state.enrolled_id(name)?);
+        let roster = self.gossip.roster();
+        let seen = roster.get(id).map(|member| member.says.gossip_addr.ip());
+        let seen = seen.map_or(contact.advertised, |ip| ip.to_canonical());
+        let is_unconfirmed = seen != contact.advertised
+            || contact.standing == ContactStatus::Unchecked
+            || !record.is_revoked && lock(&self.refused_nodes).has(id);
+        (is_unconfirmed && !record.instance.is_empty()).then_some(seen)
+    }
+
     fn running_address(&self, name: &str) -> Option<IpAddr> {
         let members = self.gossip.named(name);
         let alive = members.iter().find(|it| it.status == MemberStatus::Alive)?;
@@ -193,6 +208,8 @@ impl Issuer {
             let address = self
                 .running_address(name)
                 .or_else(|| Some(contact?.advertised));
+            let unconfirmed_at = self.unconfirmed_at(&state, record);
+            let doubt = unconfirmed_at.map(|ip| format!("its machine is not confirmed at {ip}"));
             let (reviewed_ms, warning) = self.last_review(&record.name);
             let checked_ms = reviewed_ms.max(contact.and_then(|contact| contact.checked_ms));
             // The digest of a join token that is spent tells nothing.
@@ -221,9 +238,10 @@ impl Issuer {
                 "Revoked": record.is_revoked,
                 "Address": address,
                 "Machine": machine,
+                "UnconfirmedAt": unconfirmed_at,
                 "CheckTime": checked_ms.map(rfc3339),
                 "TokenDigest": token.map(|digest| format!("sha256:{}", HEXLOWER.encode(&digest))),
-                "Problem": warning.map(|warning| warning.line),
+                "Problem": warning.map(|warning| warning.line).or(doubt),
             })
         };
         state.enrolment().records().map(show).collect()

@@ -104,7 +104,7 @@ pub struct Issuer {
     /// Held while a group is changed, so that no change overwrites another.
     pub(super) group_turn: tokio::sync::Mutex<()>,
     pub(super) refusals: Mutex<LogLimiter<String>>,
-    refused_nodes: Mutex<Refusals>,
+    pub(super) refused_nodes: Mutex<Refusals>,
     /// The hosts that have asked to enrol while this server was in no cluster.
     waiting: Mutex<BTreeSet<IpAddr>>,
     /// The last other cluster that a joiner said it belongs to, and when.

@@ -44,6 +44,10 @@ impl Refusals {
             .retain(|refusal| refusal.node_id != node_id && refusal.address != address);
     }
 
+    pub(super) fn has(&self, node_id: NodeId) -> bool {
+        self.0.iter().any(|refusal| refusal.node_id == node_id)
+    }
+
     /// Names the nodes that still try, with the causes and remedies of the first few by name.
     /// So the text stays the same while they take turns.
     pub(super) fn warning(&mut self) -> Option<Warning> {

@@ -210,3 +210,35 @@ async fn record_follows_a_disk_to_a_new_pod_with_the_same_address() {
         client.kill().await;
     }
 }
+
+#[tokio::test]
+async fn record_is_unconfirmed_while_its_disk_is_in_an_instance_that_no_rule_admits() {
+    let issuer = Issuer::start().await;
+    let rule = format!(
+        "secure_join {{ rules {{ platform = \"gce\" project = \"shop\" service_account = \"a@shop\" \
+         issuer = \"{}\" }} }}",
+        issuer.url
+    );
+    let cluster = Secured::start(World::new(), 1, &rule).await;
+    let moved = json!(cluster.world.addr(3));
+    let is_of_disk = |flag: &String| flag.starts_with("-node=") || flag.starts_with("-data-dir=");
+    for (n, account, unconfirmed) in [(2, "a@shop", Value::Null), (3, "other@shop", moved)] {
+        let engine = json!({"project_id": "shop", "instance_id": account, "instance_name": "vm"});
+        let claims = json!({"email": account, "google": {"compute_engine": engine}});
+        let mut flags = cluster.world.flags(n);
+        flags.retain(|flag| !is_of_disk(flag));
+        flags.extend(cluster.world.flags(2).into_iter().filter(is_of_disk));
+        flags.extend(cluster.world.list([1]));
+        let platform = "-hcl=secure_join { enabled = true platform = \"gce\" }";
+        flags.extend([cluster.trust(), platform.to_owned(), EAGER.to_owned()]);
+        let machine = issuer.machine(claims).await;
+        let mut client = Agent::start_with(cluster.world.addr(n), flags, machine);
+        cluster.admits(&client, "n2").await;
+        eventually(&format!("it is unconfirmed at {unconfirmed}"), || async {
+            let record = cluster.records().await.pop()?;
+            (record["Machine"] == "a@shop" && record["UnconfirmedAt"] == unconfirmed).then_some(())
+        })
+        .await;
+        client.kill().await;
+    }
+}

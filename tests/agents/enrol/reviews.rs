@@ -108,7 +108,13 @@ async fn disk_at_an_unlisted_address_is_reported_without_its_token_and_stays_out
     let table = site.run(&["secure-join", "list", "-detailed"]).await.stdout;
     assert!(table.contains("no running machine"), "{table}");
 
-    site.run(&["secure-join", "revoke", "n2"]).await;
+    let revoked = site.run(&["secure-join", "revoke", "n2"]).await.stdout;
+    let barred = format!("the machine {} are barred", site.world.addr(2));
+    let spared = format!("n2 was last at {}", site.world.addr(3));
+    assert!(
+        revoked.contains(&barred) && revoked.contains(&spared),
+        "{revoked}"
+    );
     site.warns(OUTSIDE, false).await;
     client.kill().await;
     site.refuses(
