@@ -329,9 +329,12 @@ pub(super) fn not_enabled(setting: &str) -> Denial {
 pub(super) fn add_rule(platform: Platform, value_of: impl Fn(&str) -> String) -> String {
     let mut fields = vec![format!("platform = {:?}", platform.as_str())];
     let mut flags = vec![format!("-platform={}", platform.as_str())];
-    for &field in platform.claims().iter().chain(&["audience", "partition"]) {
+    let optional = ["audience", "partition", "sts_endpoint", "issuer"];
+    for &field in platform.claims().iter().chain(&optional) {
         let value = match (platform, field, value_of(field).as_str()) {
-            (_, "partition", "" | "aws") | (Platform::Aws | Platform::Gce, "audience", "") => {
+            (_, "partition", "" | "aws")
+            | (_, "sts_endpoint" | "issuer", "")
+            | (Platform::Aws | Platform::Gce, "audience", "") => {
                 continue;
             }
             (Platform::Azure, "audience", "") => "api://APPLICATION_ID".to_owned(),
@@ -397,8 +400,10 @@ mod tests {
         for (name, extra) in [
             ("aws", None),
             ("aws", Some(("partition", "aws-cn"))),
+            ("aws", Some(("sts_endpoint", "https://sts.example.org"))),
             ("azure", None),
             ("gce", None),
+            ("gce", Some(("issuer", "https://issuer.example.org"))),
             ("gce", Some(("audience", "prod"))),
             ("k8s", None),
         ] {

@@ -87,11 +87,12 @@ pub(super) struct Group {
 impl Group {
     /// What a proof that this group has verified shows for a rule's field.
     fn shown(&self, identity: &Identity, field: &str) -> String {
-        let rule = self.rules.first().filter(|_| field == "audience");
-        let audience = rule.and_then(|rule| rule.get(field));
-        audience
-            .unwrap_or_else(|| identity.claims.get(field))
-            .to_owned()
+        let is_of_verifier = ["audience", "sts_endpoint", "issuer"].contains(&field);
+        let rule = self.rules.first().filter(|_| is_of_verifier);
+        // The joiner gets this text too, and a URL may hold a password.
+        let is_public = |value: &&str| field == "audience" || !value.contains('@');
+        let own = rule.and_then(|rule| rule.get(field)).filter(is_public);
+        own.unwrap_or_else(|| identity.claims.get(field)).to_owned()
     }
 }
 
