@@ -36,12 +36,29 @@ pub struct Quota {
     pub calls: Vec<IpAddr>,
     /// When the calls so far will have been paid for.
     paid_at: u64,
+    /// For each caller, how many of its calls were throttled, and when the last one was.
+    throttled: BTreeMap<IpAddr, (usize, u64)>,
 }
 
 impl Quota {
     /// Whether the next call would be refused.
     pub const fn is_spent(&self, now: u64) -> bool {
         self.is_limited && self.paid_at >= now + BURST * CALL_MS
+    }
+
+    /// Until when a client may leave the API alone: the manual's pauses, with the most jitter.
+    pub fn paused_until(&self, client: IpAddr) -> u64 {
+        match self.throttled.get(&client) {
+            None => 0,
+            Some((1, at)) => at + 15_000,
+            Some((2, at)) => at + 60_000,
+            Some((_, at)) => at + 480_000,
+        }
+    }
+
+    fn note_throttled(&mut self, from: IpAddr, now: u64) {
+        let (count, at) = self.throttled.entry(from).or_default();
+        (*count, *at) = (*count + 1, now);
     }
 
     fn count(&mut self, from: IpAddr, now: u64) {
@@ -100,6 +117,7 @@ impl Http for Cloud {
             self.net.quota(|quota| quota.count(self.ip, now));
             let pairs: BTreeMap<_, _> = request.url.query_pairs().collect();
             let (status, body) = if is_throttled {
+                self.net.quota(|quota| quota.note_throttled(self.ip, now));
                 let error = r#"{"error":{"code":"rate_limit_exceeded","message":"limit reached"}}"#;
                 (429, error.to_owned())
             } else if crate::discovery::lookup_fails(&self.net, self.ip).await {

@@ -392,6 +392,7 @@ impl World {
     /// Like [`Self::settle`], with another limit. Returns how long it took.
     pub fn settle_within(&mut self, limit_ms: u64) -> u64 {
         let began = self.now;
+        let mut counted_from = began;
         while let Some(lack) = self.families.keys().find_map(|it| self.lack(*it)) {
             // An agent that has missed a broadcast learns the news from its next exchange of lists.
             let lists_differ = lack.starts_with(LISTS_DIFFER);
@@ -399,7 +400,16 @@ impl World {
                 Some(LARGE_CLUSTER..) if lists_differ => NEXT_EXCHANGE_MS,
                 _ => limit_ms,
             };
-            if self.now >= began + limit_ms {
+            // A client that the API has throttled has to keep its pause first.
+            let clients = self
+                .computers
+                .iter()
+                .filter(|computer| !computer.is_server());
+            for client in clients.filter(|client| client.is_on() && !client.is_ready()) {
+                let paused_until = self.net.quota(|quota| quota.paused_until(client.ip));
+                counted_from = counted_from.max(paused_until);
+            }
+            if self.now >= counted_from + limit_ms {
                 self.explain(&format!(
                     "{:?}: {limit_ms} ms after the faults, {lack}",
                     Check::ClusterHeals

@@ -81,7 +81,10 @@ impl Conditions {
             if self.led_since == now && now < machine.exposed_until {
                 machine.exposed_until = machine.exposed_until.max(now + COMMIT_MS);
             }
-            let since = machine.well_since.max(self.steady_since);
+            let mut since = machine.well_since.max(self.steady_since);
+            if !computer.is_server() {
+                since = since.max(view.net.quota(|quota| quota.paused_until(computer.ip)));
+            }
             if machine.ready_since == now && since < now {
                 Check::AgentHeals.that(now < since + HEALING_MS, || {
                     let why = computer.with(|node| node.why().line());
