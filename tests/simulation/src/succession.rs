@@ -109,7 +109,7 @@ fn long_time_off(world: &mut World) {
 fn beside_a_live_cluster(world: &mut World, old: ClusterId) {
     NEW.for_each(|at| world.start(at));
     until(world, "the new cluster serves", |it| are_ready(it, NEW));
-    replace(world, old, Source::Empty);
+    replace(world, old, Source::Own);
     introduce(world);
     stay(world, 0..CLIENTS.end, old);
     let survivor = world.rng.random_range(OLD);
@@ -142,7 +142,7 @@ fn after_a_total_loss(world: &mut World, old: ClusterId) {
     until(world, "the new cluster serves", |it| are_ready(it, NEW));
     introduce(world);
     stay(world, CLIENTS, old);
-    replace(world, old, Source::Empty);
+    replace(world, old, Source::Own);
 }
 
 /// The operator's command, on any new server.
