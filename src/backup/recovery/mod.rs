@@ -100,6 +100,8 @@ pub enum Obstacle {
     CannotHold(Vec<String>),
     /// The operator has to choose between a file and an empty start.
     NoData,
+    /// The data that this server has set aside may be newer than the backup.
+    SetAside,
     /// The flags ask for data that this case cannot use.
     UnfitSource,
     StoreUnreadable(String),
@@ -198,6 +200,9 @@ pub fn plan(facts: &Facts, choice: Choice) -> Result<Plan, Obstacle> {
         (Some(member), _) => planner.as_member(member),
         (None, Some(folder)) => Ok(Plan::TakeBack(folder)),
         (None, None) if facts.running.is_empty() => {
+            let has_both = facts.set_aside.is_some() && facts.newest.is_some();
+            let is_open = has_both && choice.source == Source::Newest;
+            require(!is_open, Obstacle::SetAside)?;
             let mut lost = &facts.strangers | &facts.held;
             lost.extend(choice.cluster);
             planner.without_disks(lost, BTreeMap::new())

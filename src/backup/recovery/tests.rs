@@ -226,6 +226,11 @@ fn data_that_was_set_aside_comes_back_only_on_request() {
     assert_eq!(obstacle(&facts, Source::Newest), Obstacle::NoData);
     let expected = Plan::TakeBack("former-1".to_owned());
     assert_eq!(plan(&facts, from(Source::Own)), Ok(expected));
+
+    let facts = with_backup(facts, 5);
+    assert_eq!(plan(&facts, FORCED), Err(Obstacle::SetAside));
+    let chosen = from(Source::Backup(name(OLD, 5)));
+    assert_eq!(succession(&facts, chosen).old, OLD);
 }
 
 #[test]

@@ -246,6 +246,9 @@ fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
         Obstacle::NoData => "there is no data to continue from. Start a server that has it, or add \
             -from=FILE to restore a snapshot, or -empty to start without data"
             .to_owned(),
+        Obstacle::SetAside => "the backup may lack the last writes. To restore it anyway, add -from=URL \
+            with its URL from `quorate snapshot list`"
+            .to_owned(),
         Obstacle::UnfitSource => "these servers cannot go on with the data that -from, -keep or -empty \
             names. Leave that flag out. To replace the data of a cluster that serves, use `quorate snapshot restore`"
             .to_owned(),
