@@ -452,8 +452,9 @@ async fn client_in_a_restart_loop_is_named() {
             client.restart();
         }
     };
+    let warning = ["restart-loop: within two minutes, agents have restarted: n2"];
     tokio::select! {
-        _ = shows(&server, &[], &["restart-loop on n1", "have restarted: n2"]) => {}
+        _ = shows(&server, &[], &warning) => {}
         () = restarting => {}
     }
 }
