@@ -70,24 +70,13 @@ async fn recovery_by_root_keeps_file_ownership() {
     let other = 65_533;
     chown(&here, Some(other), Some(other)).expect("this test needs root");
     let disk = FaultyDisk::new(&world);
-    for (class, part) in [
-        ("open", ".partial/"),
-        ("write", "founding.record.tmp"),
-        ("write", ".writing"),
-    ] {
-        disk.fail(class, Errno::Full, part);
-        let said = recover(&disk, &here, "--apply").await;
-        assert_eq!(said.code, Some(1), "{said:?}");
-        disk.mend();
-        let written = ["record", "tmp", "partial"];
-        for entry in fs::read_dir(&here).unwrap() {
-            let path = entry.unwrap().path();
-            if path
-                .extension()
-                .is_some_and(|end| written.iter().any(|extension| end == *extension))
-            {
-                assert_eq!(path.metadata().unwrap().uid(), other, "{}", path.display());
-            }
-        }
-    }
+    let owner = |name: &str| here.join(name).metadata().map(|file| file.uid()).ok();
+    disk.fail("write", Errno::Full, "recovery.record.tmp");
+    let failed = recover(&disk, &here, "--apply").await;
+    assert_eq!(failed.code, Some(1), "{failed:?}");
+    assert_ne!(owner("recovery.record.tmp"), Some(0));
+    disk.mend();
+    let applied = recover(&disk, &here, "--apply").await;
+    assert_eq!(applied.code, Some(0), "{applied:?}");
+    assert_eq!(owner("recovery.record"), Some(other));
 }

@@ -1,6 +1,5 @@
 //! Startup errors and exit reasons of an agent.
 
-pub(crate) mod interrupted;
 pub(crate) mod recover;
 
 use std::net::SocketAddr;
@@ -101,8 +100,7 @@ pub enum AgentError {
     /// Raft cannot start.
     #[error(transparent)]
     Raft(#[from] RaftError),
-    /// Recovering the cluster at startup failed. The agent was either resuming an interrupted
-    /// recovery or applying `peers.json`.
+    /// Recovering the cluster at startup failed.
     #[error(transparent)]
     Recover(#[from] recover::RecoverError),
     /// The HTTP port cannot be opened.

@@ -7,8 +7,6 @@ use quorate_base::datadir::DataDirError;
 use quorate_base::types::RaftId;
 use quorate_raft::offline::OfflineError;
 
-use super::interrupted::BrokenOff;
-
 /// The error returned when a cluster recovery is refused or fails.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -58,10 +56,10 @@ pub enum RecoverError {
     Alone,
     /// The raft log or a snapshot cannot be read or written.
     #[error(transparent)]
-    Raft(OfflineError),
-    /// A recovery failed partway through.
-    #[error(transparent)]
-    BrokenOff(#[from] BrokenOff),
+    Raft(#[from] OfflineError),
+    /// A start failed partway through a recovery.
+    #[error("the recovery is unfinished, and goes on at the next start once this is corrected")]
+    Unfinished(#[source] Box<Self>),
     /// A file or directory operation failed. Used when no more specific variant applies.
     #[error("{operation} {}", path.display())]
     File {
@@ -86,16 +84,17 @@ pub enum RecoverError {
     NoState,
 }
 
-impl RecoverError {
-    /// Converts an error from opening the data directory. A held lock means that an agent is
-    /// running.
-    pub(crate) fn opening(error: DataDirError) -> Self {
+/// A held lock means that an agent is running.
+impl From<DataDirError> for RecoverError {
+    fn from(error: DataDirError) -> Self {
         match error {
             DataDirError::Locked { dir, pid } => Self::Running { dir, pid },
             other => Self::DataDir(other),
         }
     }
+}
 
+impl RecoverError {
     pub(crate) fn file(
         operation: &'static str,
         path: impl Into<PathBuf>,

@@ -1,5 +1,4 @@
-//! Recoveries on a disk that is read-only or fails in the middle: the output describes correctly
-//! what is on disk.
+//! Recoveries on a disk that is read-only, or that fails in the middle.
 
 use std::path::Path;
 
@@ -36,94 +35,59 @@ async fn plan_works_on_read_only_directory() {
     disk.fail("open", Errno::ReadOnly, "origin");
     let said = recover(&disk, &here, "--plan").await;
     assert_eq!(said.code, Some(0), "{said:?}");
-    for part in ["Voters of the cluster", "What will be lost"] {
+    for part in ["has these servers", "will be lost"] {
         assert!(said.stdout.contains(part), "{said:?}");
     }
     assert_eq!(files(&here), before);
-    // `--apply` needs to write. Its one line of output names the file, and says that nothing has
-    // changed.
+    // `--apply` needs to write. Its one line of output names the file.
     let said = recover(&disk, &here, "--apply").await;
     assert_eq!(said.code, Some(1));
     assert_eq!(said.stderr.trim().lines().count(), 1, "{said:?}");
-    for part in ["origin/lock", "nothing was changed"] {
-        assert!(said.stderr.contains(part), "{part}: {said:?}");
-    }
+    assert!(said.stderr.contains("origin/lock"), "{said:?}");
     assert_eq!(files(&here), before);
 }
 
-/// (failing call, affected file, file named in the error, reported state of the disk).
-type Fault = (&'static str, &'static str, &'static str, &'static str);
-
-const FAULTS: [Fault; 8] = [
-    (
-        "open",
-        "data-1/recovery.record.tmp",
-        "recovery.record",
-        "nothing was changed",
-    ),
-    ("open", ".partial/", "copy ", "nothing is changed yet"),
-    (
-        "open",
-        "data-1/founding.record.tmp",
-        "founding.record",
-        "nothing is changed yet",
-    ),
-    (
-        "open",
-        "data-1/cluster.record.tmp",
-        "cluster.record",
-        "half done",
-    ),
-    ("open", ".writing", "raft/snapshots", "half done"),
-    ("write", ".wal", "raft/log", "half done"),
-    ("sync", "data-1/raft/log", "raft/log", "half done"),
-    (
-        "remove",
-        "recovery.record",
-        "recovery.record",
-        "is done, but",
-    ),
+/// One fault for each step: the failing call, the affected file, and the words for it in the error.
+const FAULTS: [(&str, &str, &str); 7] = [
+    ("open", ".partial/", "copy "),
+    ("open", "data-1/founding.record.tmp", "founding.record"),
+    ("open", "data-1/cluster.record.tmp", "cluster.record"),
+    ("open", ".writing", "raft/snapshots"),
+    ("write", ".wal", "raft/log"),
+    ("sync", "data-1/raft/log", "raft/log"),
+    ("remove", "recovery.record", "recovery.record"),
 ];
 
 #[tokio::test]
-async fn failed_apply_is_reported_and_can_be_finished() {
+async fn interrupted_recovery_is_reported_and_finished_by_the_next_start() {
     let world = World::new();
     let (mut server, origin) = lost_quorum(&world).await;
     let here = data(&world, 1);
     let disk = FaultyDisk::new(&world);
-    for (n, (class, part, file, state)) in FAULTS.into_iter().enumerate() {
+    for (n, (class, part, file)) in FAULTS.into_iter().enumerate() {
         copy(&origin, &here);
+        let applied = recover(&disk, &here, "--apply").await;
         disk.fail(class, Errno::Full, part);
-        let said = recover(&disk, &here, "--apply").await;
-        assert_eq!(said.code, Some(1), "{class} {part}: {said:?}");
-        println!("{}", said.stderr.trim());
-        assert_eq!(said.stderr.trim().lines().count(), 1, "{said:?}");
-        for part in [file, "No space left on device", state, "--apply again"] {
-            assert!(said.stderr.contains(part), "{class} {part}: {said:?}");
-        }
-        let is_begun = here.join("recovery.record").exists();
-        assert_eq!(is_begun, state != "nothing was changed", "{class} {part}");
-        if !state.contains("done") {
-            is_as_it_was(&origin, &here);
-        }
-        if let Some((_, backup)) = said
-            .stderr
-            .trim()
-            .rsplit_once("the previous data is backed up in ")
-        {
-            is_as_it_was(&origin, Path::new(backup));
+        let mut failing = world.agent_on(&disk, 1, &["-server"]);
+        assert_eq!(failing.ended().await, Some(1), "{class} {part}");
+        let line = failing.logged("the recovery is unfinished").await;
+        for words in [file, "No space left on device"] {
+            assert!(line.contains(words), "{class} {part}: {line}");
         }
         disk.mend();
-        // Alternate between rerunning the command and starting the server.
-        if n % 2 == 0 || !is_begun {
-            let said = recover(&disk, &here, "--apply").await;
-            assert_eq!(said.code, Some(0), "{class} {part}: {said:?}");
+        // The command is safe to repeat.
+        if n % 2 == 0 {
+            let again = recover(&disk, &here, "--apply").await;
+            assert!(again.stdout.contains("stored already"), "{again:?}");
         }
         server.restart();
         server.led().await;
         has_data(&server).await;
         voted_by(&server, &["n1"]).await;
+        assert!(applied.stdout.contains(&server.cluster_id().await));
         server.kill().await;
+        let (_, backup) = applied.stdout.split_once("back up the data in ").unwrap();
+        is_as_it_was(&origin, Path::new(backup.lines().next().unwrap()));
         std::fs::remove_dir_all(&here).unwrap();
     }
 }
@@ -145,18 +109,18 @@ fn is_as_it_was(origin: &Path, here: &Path) {
 }
 
 #[tokio::test]
-async fn recovery_abandoned_early_leaves_server_unchanged() {
+async fn failed_apply_leaves_server_unchanged() {
     let world = World::new();
     let (_server, origin) = lost_quorum(&world).await;
     let here = data(&world, 1);
     copy(&origin, &here);
     let disk = FaultyDisk::new(&world);
-    disk.fail("open", Errno::Full, ".partial/");
-    let said = recover(&disk, &here, "--apply").await;
-    let (_, record) = said.stderr.trim().rsplit_once("remove ").unwrap();
-    std::fs::remove_file(record).unwrap();
-    disk.mend();
-    let plan = recover(&disk, &here, "--plan").await;
-    assert!(plan.stdout.contains("What --apply will do"), "{plan:?}");
+    disk.fail("open", Errno::Full, "recovery.record.tmp");
+    let failed = recover(&disk, &here, "--apply").await;
+    assert_eq!(failed.code, Some(1), "{failed:?}");
+    for words in ["recovery.record", "No space left on device"] {
+        assert!(failed.stderr.contains(words), "{failed:?}");
+    }
+    assert!(!here.join("recovery.record").exists());
     is_as_it_was(&origin, &here);
 }

@@ -3,8 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use quorate_agent::recover::{Recovery, Step};
-
 use crate::support::{Agent, Output, World, assert_time, eventually, quorate};
 
 /// The data directory of the n-th agent.
@@ -107,8 +105,8 @@ pub(crate) async fn voted_by(agent: &Agent, names: &[&str]) {
     .await;
 }
 
-/// Runs the commands of the recovery on the first server, which is still running. Returns the
-/// output of `--apply`.
+/// Runs the commands of the recovery on the first server, which is still running, and starts it again.
+/// Returns the output of `--apply`.
 async fn drilled(world: &World, last: &mut Agent, old_id: &str) -> String {
     let here = data(world, 1);
     let refused = recover(&here, "--plan").await;
@@ -128,7 +126,10 @@ async fn drilled(world: &World, last: &mut Agent, old_id: &str) -> String {
     let done = recovered(&here, "--apply").await;
     let told = plan.lines().find(|line| line.contains("back up the"));
     let copy_in = told.unwrap().rsplit_once(" in ").unwrap().1;
-    assert!(done.contains(copy_in), "{copy_in}: {done}");
+    let start = Instant::now();
+    last.restart();
+    last.led().await;
+    assert_time(start.elapsed(), Duration::from_secs(10));
     let kept = Path::new(copy_in).join("founding.record");
     let was = before
         .iter()
@@ -159,13 +160,6 @@ async fn recovery_keeps_data_and_rejects_old_voter() {
         std::fs::remove_dir_all(data(&world, n)).unwrap();
     }
     let done = drilled(&world, &mut servers[0], &old_id).await;
-
-    let start = Instant::now();
-    servers[0].restart();
-    servers[0].led().await;
-    let led_within = start.elapsed();
-    println!("the recovered server leads {led_within:?} after its start");
-    assert_time(led_within, Duration::from_secs(10));
     has_data(&servers[0]).await;
     servers[0].write("after", "1").await;
     let new_id = servers[0].cluster_id().await;
@@ -207,41 +201,6 @@ async fn recovery_keeps_data_and_rejects_old_voter() {
         agent.led().await;
         has_data(agent).await;
         assert_eq!(agent.cluster_id().await, new_id);
-    }
-}
-
-#[tokio::test]
-async fn interrupted_recovery_is_resumed() {
-    let world = World::new();
-    let mut servers = three_with_data(&world).await;
-    for server in &mut servers {
-        server.kill().await;
-    }
-    let whole = data(&world, 1);
-    let [mut server, _, _] = <[Agent; 3]>::try_from(servers).unwrap();
-    let origin = world.path("origin");
-    std::fs::rename(&whole, &origin).unwrap();
-    for done in 0..=Step::ALL.len() {
-        copy(&origin, &whole);
-        let recovery = Recovery::begin(&whole).unwrap();
-        for step in &Step::ALL[..done] {
-            recovery.step(*step).unwrap();
-        }
-        drop(recovery);
-        let is_over = done == Step::ALL.len();
-        // Alternate between rerunning the command and starting the agent.
-        if done % 2 == 0 {
-            let said = recover(&whole, "--apply").await;
-            assert_eq!(said.code, Some(i32::from(is_over)), "{done}: {said:?}");
-        }
-        server.restart();
-        server.led().await;
-        has_data(&server).await;
-        voted_by(&server, &["n1"]).await;
-        let finished = server.log_text().contains("finishing a recovery");
-        assert_eq!(finished, done % 2 == 1 && !is_over, "{done}");
-        server.kill().await;
-        std::fs::remove_dir_all(&whole).unwrap();
     }
 }
 
@@ -362,7 +321,7 @@ async fn only_server_that_lost_its_log_is_recovered_from_its_snapshot() {
 
     let plan = recovered(&dir, "--plan").await;
     assert!(plan.contains("raft/log is gone"), "{plan}");
-    assert!(plan.contains("which were in the missing log"), "{plan}");
+    assert!(plan.contains("will be lost"), "{plan}");
     recovered(&dir, "--apply").await;
     server.restart();
     server.write("after", "v").await;

@@ -18,7 +18,7 @@ use crate::components::Components;
 use crate::error::End;
 use crate::server::bootstrap::BootstrapDriver;
 use crate::server::identity::HandedOver;
-use crate::server::recover;
+use crate::server::recover::Intent;
 
 impl Components {
     /// `None` unless this is a server with a cluster.
@@ -58,7 +58,7 @@ impl Components {
         };
         // The lock keeps a second command from releasing a server that is about to continue.
         let mut ledger_store = server.bootstrap.lock_ledger().await;
-        if self.dir.work(recover::is_begun).await.map_err(failed)? {
+        if self.dir.work(Intent::load).await.map_err(failed)?.is_some() {
             return invalid("this server is already continuing its cluster");
         }
         match step {
@@ -71,13 +71,16 @@ impl Components {
                 self.warn(WarningCode::RestoreWaiting, None);
             }
             SurvivorStep::Continue => {
-                let (status, is_on_disk) = (server.raft.status(), self.dir.path().is_some());
-                let keys = self.raft_and_stores().map(|(_, stores)| stores.keys());
-                let intent = recover::Intent::alone(cluster, &status, keys.as_ref());
-                let Some(intent) = intent.filter(|_| is_on_disk && server.bootstrap.is_held())
-                else {
+                let status = server.raft.status();
+                let may_continue = self.dir.path().is_some() && server.bootstrap.is_held();
+                let Some(own) = status.peer(to).filter(|_| may_continue) else {
                     return invalid("this server is not held, or has no data directory");
                 };
+                let last = status.last_log.or(status.snapshot);
+                let mut intent = Intent::alone(cluster, to, own.peer.clone(), last);
+                if let Some(stores) = &server.stores {
+                    intent.to = stores.keys().sign_id(intent.to);
+                }
                 let stored = self.dir.work(move |dir| intent.store(dir)).await;
                 stored.map_err(failed)?;
                 warn!(target: "agent", cluster_id = %cluster, "restarting to continue the cluster from this server's data");

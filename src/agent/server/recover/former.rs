@@ -2,14 +2,13 @@
 //! The functions do blocking I/O.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
 
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::types::ClusterId;
 
 use super::RecoverError;
-use super::backup::{RAFT, list, sync};
+use super::backup::{RAFT, list, rename, sync};
 use crate::membership::cluster_id;
 
 /// Name of the record of the folder that the next start takes back.
@@ -32,12 +31,10 @@ pub(crate) fn take_back_at_start(dir: &DataDir, folder: &str) -> Result<(), Data
 
 /// The raft data moves last, so that a start after a crash finishes the job.
 pub(super) fn take_back(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
-    let Some(name) = dir.load::<String>(RECORD).map_err(RecoverError::DataDir)? else {
+    let Some(name) = dir.load::<String>(RECORD)? else {
         return Ok(());
     };
     let folder = path.join(name);
-    let rename =
-        |from: &Path, to: &Path| fs::rename(from, to).map_err(RecoverError::file("rename", from));
     if folder.join(RAFT).is_dir() {
         if path.join(RAFT).exists() {
             rename(&path.join(RAFT), &folder.join("unused-raft"))?;
@@ -49,5 +46,5 @@ pub(super) fn take_back(dir: &DataDir, path: &Path) -> Result<(), RecoverError> 
         rename(&folder.join(RAFT), &path.join(RAFT))?;
         sync(path)?;
     }
-    dir.remove(RECORD).map_err(RecoverError::DataDir)
+    Ok(dir.remove(RECORD)?)
 }

@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use quorate_api::backups::Source;
+use quorate_base::datadir::DataDir;
+use quorate_base::host::Location;
 use quorate_base::types::ClusterId;
 use serde_json::Value;
 
@@ -108,7 +110,10 @@ pub fn recover_quorum(run: &mut impl Run, family: char) -> Option<()> {
     world.computers[survivor].kill();
     world.replace_cluster(family);
     world.computers[survivor].disk.with_real_directory(|dir| {
-        quorate_agent::recover::apply(dir).unwrap();
+        // The server's start would do the second step, but only on a real disk.
+        let intent = quorate_agent::recover::apply(dir).unwrap();
+        let open = DataDir::open(Location::real(dir)).unwrap();
+        intent.carry_out(&open, dir).unwrap();
     });
     world.start(survivor);
     for _ in 1..servers.len() {

@@ -9,14 +9,14 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, Read as _, Write as _};
+use std::io::Read as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use quorate_autojoin::autopilot::majorities_meet;
 use quorate_autojoin::bootstrap::MEMBERS_MAX;
 use quorate_base::datadir::DataDir;
-use quorate_base::log::{info, warn};
+use quorate_base::log::info;
 use quorate_base::types::{ClusterId, RaftId, join_with};
 use quorate_providers::internal::decode_text;
 use quorate_raft::Peer;
@@ -24,8 +24,7 @@ use quorate_raft::offline::{Stored, StoredPeer, Upto};
 use ring::digest;
 use serde::Deserialize;
 
-use super::steps::{Intent, Recovery};
-use super::{RecoverError, backup, survey};
+use super::{Intent, RecoverError, Stopped, backup, describe};
 
 /// Maximum size of `peers.json` in bytes, far more than any cluster needs.
 const BYTES_MAX: u64 = 64 * 1024;
@@ -46,10 +45,7 @@ start them again. The file must list exactly the remaining servers:
 An id is a node id or a raft id, as `quorate operator raft list-peers` and
 `quorate operator raft recover -data-dir DIR --plan` show them; add
 \"non_voter\": true for a server that should not vote. The file is removed once it
-has been applied. A backup of the previous data stays in the data directory.
-
-If only one server remains, `quorate operator raft recover` does the same
-without a file, and first shows what will be lost.
+has been applied. `quorate operator raft recover` needs no such file.
 ";
 
 /// One server in `peers.json`. Unknown keys are errors, because ignoring a misspelt `non_voter`
@@ -73,19 +69,19 @@ pub(super) fn remove_before_first_start(path: &Path) -> Result<(), RecoverError>
     Ok(())
 }
 
-/// Applies `peers.json` if it exists. On the server's first start, only creates `peers.info`, which
+/// Stores the recovery that `peers.json` asks for. On the server's first start, only creates `peers.info`, which
 /// marks the server as having run before. Does blocking I/O.
-pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
+pub(super) fn store_intent(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     let info_file = info_file(path);
     if !info_file.exists() {
         return write_info(&info_file);
     }
-    let Some(text) = read(&file(path))? else {
+    if !file(path).exists() {
         return Ok(());
-    };
+    }
     info!(target: "agent.server", "found peers.json file, recovering Raft configuration...");
-    let entries = parse(&text)?;
-    let found = match survey(dir, path) {
+    let entries = parse(&read(&file(path))?)?;
+    let found = match Stopped::read(dir, path) {
         Err(RecoverError::NoCluster { .. }) => return Err(RecoverError::NoState),
         other => other?,
     };
@@ -98,77 +94,56 @@ pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
             dir.reset_advice()
         )));
     }
-    let to = next_cluster(found.cluster, &found.stored, &peers);
     let upto = if peers.len() == 1 {
         Upto::Last
     } else {
         Upto::Committed
     };
-    let recovery = Recovery::store_intent(dir, path, &found, |from, backup| Intent {
-        from,
-        to,
+    let intent = Intent {
+        from: found.cluster,
+        to: next_cluster(found.cluster, &found.stored, &peers),
         peers,
         upto,
-        backup,
+        backup: backup::name(found.cluster, found.stored.last),
         is_from_file: true,
-    })?;
-    let done = recovery.finish()?;
-    if done.from != done.to {
-        warn!(target: "agent.server", former = %done.from, cluster_id = %done.to,
-            "the removed voters could form a majority of their own, so the cluster gets a \
-             new id, and agents of the old one are refused");
-    }
-    info!(target: "agent.server", backup = %done.backup.display(),
-        "deleted peers.json file after successful recovery");
-    Ok(())
+    };
+    Ok(intent.store(dir)?)
 }
 
 /// Removes `peers.json`.
 pub(super) fn remove(path: &Path) -> Result<(), RecoverError> {
     let file = file(path);
-    match std::fs::remove_file(&file) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(RecoverError::file("remove", file)(error))
-        }
-        _ => backup::sync(&path.join("raft")),
+    if file.exists() {
+        std::fs::remove_file(&file).map_err(RecoverError::file("remove", &file))?;
     }
+    backup::sync(&path.join(backup::RAFT))
 }
 
 fn info_file(path: &Path) -> PathBuf {
-    path.join("raft").join("peers.info")
+    path.join(backup::RAFT).join("peers.info")
 }
 
-/// The path of `peers.json` in a data directory.
-pub(super) fn file(path: &Path) -> PathBuf {
-    path.join("raft").join("peers.json")
+fn file(path: &Path) -> PathBuf {
+    path.join(backup::RAFT).join("peers.json")
 }
 
 fn write_info(path: &Path) -> Result<(), RecoverError> {
     let folder = path.parent().unwrap_or(path);
     quorate_base::host::create_private_dir(folder).map_err(RecoverError::file("create", folder))?;
-    File::create(path)
-        .and_then(|mut file| {
-            file.write_all(INFO.as_bytes())
-                .and_then(|()| file.sync_all())
-        })
-        .map_err(RecoverError::file("write", path))?;
+    std::fs::write(path, INFO).map_err(RecoverError::file("write", path))?;
+    backup::sync(path)?;
     backup::sync(folder)
 }
 
-fn read(path: &Path) -> Result<Option<Vec<u8>>, RecoverError> {
-    let file = match File::open(path) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(RecoverError::file("open", path)(error)),
-    };
+fn read(path: &Path) -> Result<Vec<u8>, RecoverError> {
     let mut text = Vec::new();
-    file.take(BYTES_MAX + 1)
-        .read_to_end(&mut text)
+    File::open(path)
+        .and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut text))
         .map_err(RecoverError::file("read", path))?;
     if u64::try_from(text.len()).map_or(true, |len| len > BYTES_MAX) {
         return Err(invalid(format!("it is longer than {BYTES_MAX} bytes")));
     }
-    Ok(Some(text))
+    Ok(text)
 }
 
 fn invalid(why: impl Into<String>) -> RecoverError {
@@ -248,21 +223,13 @@ fn resolve<'a>(id: &str, stored: &'a Stored) -> Result<&'a StoredPeer, RecoverEr
         (None, [peer]) => Ok(*peer),
         (None, []) => Err(invalid(format!(
             "id {id} is not in the last raft configuration; its servers are {}",
-            listed(stored.peers.iter())
+            join_with(stored.peers.iter().map(describe), ", ")
         ))),
         (None, several) => Err(invalid(format!(
             "node id {id} belongs to several raft nodes; name one by its raft id: {}",
-            listed(several.iter().copied())
+            join_with(several.iter().copied().map(describe), ", ")
         ))),
     }
-}
-
-fn listed<'a>(peers: impl Iterator<Item = &'a StoredPeer>) -> String {
-    let texts = peers.map(|StoredPeer { id, peer, .. }| {
-        let (name, addr, node_id) = (&peer.name, peer.rpc_addr, peer.node_id);
-        format!("{name} at {addr} (node id {node_id}, raft id {id})")
-    });
-    join_with(texts, ", ")
 }
 
 /// Chooses the cluster id to use after the recovery.
