@@ -86,11 +86,13 @@ impl Local {
         config: &Config,
     ) -> Self {
         let workers = Workers::of(clock.host());
+        let backups = Arc::new(BackupStatus::new(&config.backup));
         let guard = Arc::new(Guard::new(
             config,
             raft.clone(),
             issuer.tls.clone(),
             Arc::clone(&clock),
+            Arc::clone(&backups),
         ));
         let reads = Reads::new(
             raft.clone(),
@@ -99,7 +101,6 @@ impl Local {
             stopping.clone(),
             forwarded_read_time(config.rpc_hold_timeout),
         );
-        let backups = Arc::new(BackupStatus::new(&config.backup));
         let last_voter = LastVoter::new(config, &raft, &gossip, &backups);
         let writes = Writes::new(raft.clone(), gossip.clone(), workers.clone(), last_voter);
         let writes = Arc::new(writes);

@@ -193,6 +193,10 @@ impl Region {
     /// Checks that the new servers wait for this reason, for longer than the cloud's confirmation takes.
     async fn waits(&self, words: &str) {
         says(&self.servers[0], "founding-blocked", words).await;
+        // Only the backup has this token, so the server must not call it unknown.
+        let services = format!("/v1/agent/services?token={APPLICATION}");
+        let (status, body) = self.servers[0].get(&services).await;
+        assert_eq!((status, body.trim()), (500, "No cluster leader"));
         throughout(Duration::from_secs(16), || async {
             for server in &self.servers {
                 assert_eq!(server.get("/v1/status/formed").await.0, 503);

@@ -32,6 +32,7 @@ use super::agreement::{Agreement, Comparison, Own};
 use crate::protocol::table::Right;
 use crate::protocol::{Request, Response};
 use crate::rpc::Pool;
+use crate::serve::backups::BackupStatus;
 use crate::serve::reads::{Rejection, barrier, failed};
 
 /// How many rules the cached authorizers may hold together, at 24 bytes each, plus long names.
@@ -112,10 +113,17 @@ pub struct Guard {
     agreement: Agreement,
     /// In a secondary, the last time at which the copy is known to have matched the primary.
     confirmed: Mutex<Option<Instant>>,
+    backups: Arc<BackupStatus>,
 }
 
 impl Guard {
-    pub(crate) fn new(config: &Config, raft: Raft, tls: Tls, clock: Arc<Clock>) -> Self {
+    pub(crate) fn new(
+        config: &Config,
+        raft: Raft,
+        tls: Tls,
+        clock: Arc<Clock>,
+        backups: Arc<BackupStatus>,
+    ) -> Self {
         Self {
             config: config.acl.clone(),
             datacenter: config.datacenter.to_string(),
@@ -126,6 +134,7 @@ impl Guard {
             cache: Mutex::default(),
             agreement: Agreement::new(&config.acl),
             confirmed: Mutex::default(),
+            backups,
         }
     }
 
@@ -240,7 +249,7 @@ impl Guard {
         if let Some(pass) = Pass::of(caller) {
             return self.grant_of_pass(caller, &pass, state);
         }
-        let acls = state.acls();
+        let (acls, is_successor) = (state.acls(), self.backups.is_successor());
         let stored = match &caller.token {
             Some(secret) => acls.by_secret(secret.expose()),
             None => acls.anonymous(),
@@ -251,6 +260,10 @@ impl Guard {
             None if acls.bootstrap_index() == 0 && self.is_initial_management(caller) => {
                 let token = management_token("initial_management", "", Secret::default(), 0);
                 Ok(acls.grant(&token, &self.datacenter, default))
+            }
+            // The backup that is about to be restored may have it.
+            None if caller.token.is_some() && is_successor && state.restore_index() == 0 => {
+                Err(NodeError::NoLeader)
             }
             None if acls.bootstrap_index() == 0 => {
                 Err(NodeError::of_kind(ErrorKind::NotBootstrapped, ""))
