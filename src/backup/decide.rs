@@ -286,7 +286,7 @@ impl Observed {
             .any(|server| !manifest.servers.contains(server));
         let mut stops = manifest.stops.clone();
         stops.retain(|stop| servers.iter().any(|server| server.raft_id == stop.server));
-        Manifest {
+        let mut next = Manifest {
             is_signed: true,
             phase: Phase::Serving,
             servers,
@@ -298,9 +298,10 @@ impl Observed {
             leader: Some(leader.id),
             day: leader.day,
             challenge: None,
-            is_copy: false,
             ..manifest.clone()
-        }
+        };
+        next.adopt(None);
+        next
     }
 
     /// The servers of the raft configuration, each with the latest machine that is known of it.
@@ -617,7 +618,7 @@ impl Observed {
                 None => manifest.ends_lineage() || self.has_other_sources(manifest),
             },
         };
-        next.is_copy = false;
+        next.adopt(order.and_then(|order| order.purpose));
         next.is_signed = true;
         next.servers = survivors;
         next.has_old_machines = false;

@@ -324,6 +324,7 @@ fn only_a_proven_later_cluster_holds_up_blank_servers() {
 #[test]
 fn copied_store_waits_until_an_operator_calls_it_a_drill_or_a_move() {
     let mut copy = serving();
+    copy.stops.push(stop(2));
     copy.forget_verdicts();
     assert_eq!(written(&leading(LEADER, copy.clone())), serving());
     let mut observed = observed(servers("b", &[4]), None, copy.clone());
@@ -345,6 +346,7 @@ fn copied_store_waits_until_an_operator_calls_it_a_drill_or_a_move() {
         })));
         let lost = written(&observed);
         assert!(lost.is_lost() && !lost.is_copy);
+        assert_eq!(lost.stops.is_empty(), purpose != Some(Purpose::Move));
         assert_eq!(lost.last_of_lineage(&[].into()), last_of_lineage);
     }
 }
