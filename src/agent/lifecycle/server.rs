@@ -113,7 +113,10 @@ impl Server {
         }));
         let members: Weak<ServerAdmission> = Arc::downgrade(&admission);
         gossip.trust().consult(members);
+        let queries: Vec<_> = sources.queries().cloned().collect();
+        let stores = Stores::new(config, &base.tls, base.directory.io(), &queries);
         let dependencies = Dependencies {
+            stores: stores.clone(),
             admission: Arc::clone(&admission),
             raft: raft.clone(),
             gossip: gossip.clone(),
@@ -128,8 +131,6 @@ impl Server {
         };
         let bootstrap =
             BootstrapDriver::new(self.bootstrap_settings, dependencies, self.ledger_store);
-        let queries: Vec<_> = sources.queries().cloned().collect();
-        let stores = Stores::new(config, &base.tls, base.directory.io(), &queries);
         let server = ServerComponents {
             raft,
             bootstrap: Arc::new(bootstrap),

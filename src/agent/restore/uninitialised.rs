@@ -148,7 +148,6 @@ impl<'a> UninitialisedServer<'a> {
             own_machine: observed.own.machine.clone(),
             old: manifest.cluster,
             last_of_lineage: manifest.last_of_lineage(&observed.released),
-            keys: self.stores.keys(),
             bucket,
             backup,
             index,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_autojoin::bootstrap::{self, Expectation, Ledger, LedgerState, Peer, Proposal, Tally};
-use quorate_backup::bucket::{Bucket, Keys};
+use quorate_backup::bucket::Bucket;
 use quorate_backup::{Machine, Name, Server, SuccessorRecord};
 use quorate_base::types::{ClusterId, RaftId};
 use quorate_server::protocol::call;
@@ -38,8 +38,6 @@ pub(crate) struct Partners {
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) bucket: Bucket,
-    /// They sign the new cluster's id.
-    pub(crate) keys: Keys,
     pub(crate) old: ClusterId,
     /// `None` if the new cluster starts a lineage.
     pub(crate) last_of_lineage: Option<ClusterId>,

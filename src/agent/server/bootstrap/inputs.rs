@@ -9,6 +9,7 @@ use quorate_gossip::Gossip;
 use quorate_raft::view::RaftView;
 use quorate_raft::{Raft, RaftError};
 use quorate_server::rpc::Pool;
+use quorate_server::serve::backups::Stores;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -53,6 +54,8 @@ pub(crate) struct Dependencies {
     pub(crate) membership: Arc<Membership>,
     pub(crate) evidence: watch::Receiver<Evidence>,
     pub(crate) gate: watch::Receiver<super::Gate>,
+    /// Their keys sign the id of a successor.
+    pub(crate) stores: Option<Stores>,
     pub(crate) end: mpsc::Sender<End>,
 }
 

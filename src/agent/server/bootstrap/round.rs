@@ -71,8 +71,8 @@ impl BootstrapDriver {
             None => self.deps.membership.predecessors().latest(),
         };
         let random = rand::random();
-        let cluster = match (last, &plan) {
-            (Some(last), Some(plan)) => plan.keys.sign_id(last.successor(random)),
+        let cluster = match (last, &self.deps.stores) {
+            (Some(last), Some(stores)) => stores.keys().sign_id(last.successor(random)),
             (Some(last), None) => last.successor(random),
             (None, _) => ClusterId::random(random),
         };

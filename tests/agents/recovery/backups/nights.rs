@@ -1,5 +1,9 @@
 //! What outlasts a night in which no server runs.
 
+use quorate_backup::bucket::Keys;
+use quorate_base::types::ClusterId;
+use quorate_config::GossipKey;
+
 use super::*;
 
 const NEVER_DUE: &str = r#"-hcl=backup { interval = "1h" retain = 1 }"#;
@@ -184,4 +188,22 @@ async fn cloud_confirms_a_loss_unless_restore_at_bootstrap_is_false() {
     explains(&waiting, &["only an operator may confirm that"]).await;
     waiting.kill().await;
     explains(&site.server_with(3, &flags), &["Nothing is needed"]).await;
+}
+
+#[tokio::test]
+async fn successor_without_data_has_a_signed_id() {
+    let site = Site::new();
+    let old = ClusterId::random(7);
+    let first = site.server_with(1, &["-bootstrap-expect=2", LOWEST]);
+    explains(&first, &["\"Code\""]).await;
+    let flags = format!("-empty -cluster={old}");
+    site.world.recover(1, &flags).await;
+    let join = format!("-retry-join={}", first.addr());
+    let second = site.server_with(2, &["-bootstrap-expect=2", &join]);
+    second.write("k", "new").await;
+
+    let new: ClusterId = second.cluster_id().await.parse().unwrap();
+    let key = GossipKey::parse(KEY).unwrap();
+    let keys = Keys::new(Some(key.as_bytes()), None, []).unwrap();
+    assert!(new.succeeds(old) && keys.has_signed(new), "{new}");
 }
