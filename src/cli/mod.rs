@@ -258,8 +258,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
     if completion::answer_shell(&command, world) {
         return DONE;
     }
-    let names = parse::names(&command, &words);
-    let matches = match parse::parse(&mut command, words) {
+    let matches = match parse::parse(&mut command, words.clone()) {
         Ok(matches) => matches,
         Err(exit) => return exit.print(world),
     };
@@ -281,7 +280,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
     ended.unwrap_or_else(|failure| {
         world.out.problem(&failure.text);
         if failure.is_misuse {
-            let help = parse::named(&command, &names).render_help();
+            let help = parse::named(&command, &words).clone().render_help();
             world.out.problem(format_args!("\n{help}"));
         }
         FAILED

@@ -77,11 +77,13 @@ pub(super) fn parse(
     if let Some(text) = absent::explain(&words) {
         return Err(EarlyExit::new(text, NO_COMMAND));
     }
-    let names = names(command, &words);
-    let wrong = if names.is_empty() { NO_COMMAND } else { FAILED };
-    let (words, errors) = from_go_style(command, words);
+    let is_command = words
+        .get(1)
+        .is_some_and(|word| command.find_subcommand(word).is_some());
+    let wrong = if is_command { FAILED } else { NO_COMMAND };
+    let (converted, errors) = from_go_style(command, words.clone());
     if !errors.is_empty() {
-        let below = named(command, &names);
+        let below = named(command, &words);
         let name = below.get_bin_name().unwrap_or_else(|| below.get_name());
         let line = |error: &FlagError| match error {
             FlagError::Unknown { nearest: None, .. } => {
@@ -92,19 +94,19 @@ pub(super) fn parse(
         let mut lines: Vec<String> = errors.iter().map(line).collect();
         // Also report invalid values of `agent` flags. clap accepts any string for those flags, so
         // run the configuration loader to check them.
-        if let Ok(matches) = command.try_get_matches_from_mut(words)
+        if let Ok(matches) = command.try_get_matches_from_mut(converted)
             && let Some(matches) = matches.subcommand_matches(AGENT)
         {
             lines.extend(agent::invalid_values(matches));
         }
         return Err(EarlyExit::new(lines.join("\n"), wrong));
     }
-    let parsed = command.try_get_matches_from_mut(words);
+    let parsed = command.try_get_matches_from_mut(converted);
     parsed.map_err(
         |error| match (error.kind(), error.get(ContextKind::InvalidSubcommand)) {
             (ErrorKind::DisplayHelp, _) => EarlyExit::new(error.to_string(), DONE),
             (ErrorKind::InvalidSubcommand, Some(word)) => {
-                let text = help::unknown(&named(command, &names), &word.to_string());
+                let text = help::unknown(named(command, &words), &word.to_string());
                 EarlyExit::new(text, wrong)
             }
             _ => EarlyExit::new(error.to_string(), wrong),
@@ -112,24 +114,14 @@ pub(super) fn parse(
     )
 }
 
-/// Returns the subcommand names at the start of a command line. For example, `quorate kv get a`
-/// yields `["kv", "get"]`.
-pub(super) fn names(command: &Command, words: &[OsString]) -> Vec<String> {
-    let mut below = command;
-    let mut names = Vec::new();
+/// The subcommand that a command line begins with, such as `kv get` for `quorate kv get a`.
+pub(super) fn named<'c>(root: &'c Command, words: &[OsString]) -> &'c Command {
+    let mut below = root;
     for word in words.iter().skip(1) {
         let Some(found) = below.find_subcommand(word) else {
             break;
         };
-        names.push(found.get_name().to_owned());
         below = found;
     }
-    names
-}
-
-/// The subcommand at this path, such as `["kv", "get"]`.
-pub(super) fn named(command: &Command, names: &[String]) -> Command {
-    names.iter().fold(command.clone(), |above, name| {
-        above.find_subcommand(name).cloned().unwrap_or(above)
-    })
+    below
 }

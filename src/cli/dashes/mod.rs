@@ -63,20 +63,16 @@ fn did_you_mean(name: &str, nearest: Option<&str>) -> String {
 /// `words` is the program name.
 ///
 /// Flags of subcommands are converted too. A flag whose value is optional has to be declared with
-/// `require_equals`. `-h`, `-help`, `-v` and `-version` become clap's own flags, unless the command
+/// `require_equals`. `-h` and `-help` become clap's own flag, unless the command
 /// has flags with these names.
 ///
 /// Arguments that Go's parser would reject are dropped and returned as errors. If an unknown flag
 /// is followed by a word without a dash, that word is taken to be the flag's value.
 pub(super) fn from_go_style(
-    command: &Command,
+    mut command: &Command,
     words: impl IntoIterator<Item = OsString>,
 ) -> (Vec<OsString>, Vec<FlagError>) {
     let mut words = Vec::from_iter(words).into_iter();
-    let mut scope = Scope {
-        command,
-        globals: Vec::new(),
-    };
     let mut converted: Vec<OsString> = words.next().into_iter().collect();
     let mut errors = Vec::new();
     let mut follows_unknown = false;
@@ -97,7 +93,7 @@ pub(super) fn from_go_style(
             if may_be_value && name.starts_with(|c: char| c.is_ascii_digit()) {
                 continue;
             }
-            match scope.convert_flag(name, value, &mut words) {
+            match convert_flag(command, name, value, &mut words) {
                 Ok(word) => converted.extend(word),
                 Err(error) => {
                     follows_unknown = value.is_none() && matches!(error, FlagError::Unknown { .. });
@@ -106,19 +102,19 @@ pub(super) fn from_go_style(
             }
             continue;
         }
-        if may_be_value && scope.command.find_subcommand(&word).is_none() {
+        if let Some(inner) = command.find_subcommand(&word) {
+            command = inner;
+            converted.push(word);
             continue;
         }
-        if let Some(inner) = scope.command.find_subcommand(&word) {
-            scope.enter(inner);
-            converted.push(word);
+        if may_be_value {
             continue;
         }
         // Go stops parsing flags at the first positional argument. Insert `--` to make clap do the
         // same. If a subcommand is expected here, omit the `--` so that clap reports an unknown
         // subcommand.
-        if !scope.command.has_subcommands() {
-            if asks_for_help(scope.command, words.as_slice()) {
+        if !command.has_subcommands() {
+            if asks_for_help(command, words.as_slice()) {
                 converted.push(OsString::from("--help"));
             }
             converted.push(OsString::from("--"));
@@ -164,90 +160,59 @@ fn split(word: &OsStr) -> Result<Option<Flag<'_>>, FlagError> {
     }))
 }
 
-/// The flags that are valid at this point of the command line: those of the current subcommand, and
-/// the global flags of its parents.
-struct Scope<'c> {
-    command: &'c Command,
-    globals: Vec<&'c Arg>,
-}
-
-impl<'c> Scope<'c> {
-    fn enter(&mut self, inner: &'c Command) {
-        let args = self.command.get_arguments();
-        self.globals.extend(args.filter(|arg| arg.is_global_set()));
-        self.command = inner;
-    }
-
-    fn args(&self) -> impl Iterator<Item = &'c Arg> {
-        self.command
-            .get_arguments()
-            .chain(self.globals.iter().copied())
-    }
-
-    /// Converts a Go-style flag such as `-name` to clap's syntax. If the flag's value is a separate
-    /// argument, takes that argument from `words`.
-    fn convert_flag(
-        &self,
-        name: &str,
-        value: Option<&str>,
-        words: &mut impl Iterator<Item = OsString>,
-    ) -> Result<Option<OsString>, FlagError> {
-        let Some(arg) = self.args().find(|arg| is_named(arg, name)) else {
-            return self.builtin(name).map(Some);
-        };
-        let dashed = match (arg.get_long(), arg.get_short()) {
-            (Some(long), _) => format!("--{long}"),
-            (None, Some(short)) => format!("-{short}"),
-            (None, None) => format!("--{name}"),
-        };
-        let name = name.to_owned();
-        if is_switch(arg) {
-            let is_on = match value.map(parse_switch) {
-                None | Some(Some(true)) => true,
-                Some(Some(false)) => false,
-                Some(None) => {
-                    let value = value.unwrap_or_default().to_owned();
-                    return Err(FlagError::Switch { name, value });
-                }
-            };
-            return Ok(is_on.then(|| OsString::from(dashed)));
+/// Converts a Go-style flag such as `-name` to clap's syntax. If the flag's value is a separate
+/// argument, takes that argument from `words`.
+fn convert_flag(
+    command: &Command,
+    name: &str,
+    value: Option<&str>,
+    words: &mut impl Iterator<Item = OsString>,
+) -> Result<Option<OsString>, FlagError> {
+    let Some(arg) = command.get_arguments().find(|arg| is_named(arg, name)) else {
+        if matches!(name, "h" | "help") {
+            return Ok(Some("--help".into()));
         }
-        let mut converted = OsString::from(dashed);
-        let value = match value {
-            Some(value) => OsString::from(value),
-            None if has_optional_value(arg) => return Ok(Some(converted)),
-            None => words
-                .next()
-                .ok_or_else(|| FlagError::NoValue { name: name.clone() })?,
-        };
-        // Ignore an empty path: scripts pass `-ca-file="$CA"` even if `CA` is unset.
-        let is_one_path = arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
-            && matches!(arg.get_action(), ArgAction::Set);
-        if is_one_path && value.is_empty() {
-            return Ok(None);
-        }
-        if let Some(why) = why_invalid(arg, &value) {
-            let value = value.to_string_lossy().into_owned();
-            return Err(FlagError::Value { name, value, why });
-        }
-        converted.push("=");
-        converted.push(value);
-        Ok(Some(converted))
+        let names = command.get_arguments().filter_map(Arg::get_long);
+        return Err(FlagError::Unknown {
+            name: name.to_owned(),
+            nearest: nearest(name, names).map(str::to_owned),
+        });
+    };
+    let dashed = match (arg.get_long(), arg.get_short()) {
+        (Some(long), _) => format!("--{long}"),
+        (None, Some(short)) => format!("-{short}"),
+        (None, None) => format!("--{name}"),
+    };
+    let name = name.to_owned();
+    if !arg.get_action().takes_values() {
+        let value = value.unwrap_or("true");
+        let is_on = parse_switch(value).ok_or_else(|| FlagError::Switch {
+            name,
+            value: value.to_owned(),
+        })?;
+        return Ok(is_on.then(|| OsString::from(dashed)));
     }
-
-    /// Converts `-h`, `-help`, `-v` and `-version` to clap's built-in flags. Any other name is an
-    /// unknown flag.
-    fn builtin(&self, name: &str) -> Result<OsString, FlagError> {
-        let has_version = self.command.get_version().is_some();
-        match name {
-            "h" | "help" => Ok(OsString::from("--help")),
-            "v" | "version" if has_version => Ok(OsString::from("--version")),
-            _ => Err(FlagError::Unknown {
-                name: name.to_owned(),
-                nearest: nearest(name, self.args().filter_map(Arg::get_long)).map(str::to_owned),
-            }),
-        }
+    let mut converted = OsString::from(dashed);
+    let value = match value {
+        Some(value) => OsString::from(value),
+        None if has_optional_value(arg) => return Ok(Some(converted)),
+        None => words
+            .next()
+            .ok_or_else(|| FlagError::NoValue { name: name.clone() })?,
+    };
+    // Ignore an empty path: scripts pass `-ca-file="$CA"` even if `CA` is unset.
+    let is_one_path = arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
+        && matches!(arg.get_action(), ArgAction::Set);
+    if is_one_path && value.is_empty() {
+        return Ok(None);
     }
+    if let Some(why) = why_invalid(arg, &value) {
+        let value = value.to_string_lossy().into_owned();
+        return Err(FlagError::Value { name, value, why });
+    }
+    converted.push("=");
+    converted.push(value);
+    Ok(Some(converted))
 }
 
 /// Validates `value` for the flag `arg`, and returns a message if the value is invalid. clap stops
@@ -278,20 +243,6 @@ fn is_named(arg: &Arg, name: &str) -> bool {
     arg.get_long() == Some(name)
         || aliases.contains(&name)
         || (letter.is_some() && arg.get_short() == letter)
-}
-
-/// Returns whether `arg` is a plain switch, meaning a flag that takes no value in clap.
-fn is_switch(arg: &Arg) -> bool {
-    matches!(
-        arg.get_action(),
-        ArgAction::SetTrue
-            | ArgAction::SetFalse
-            | ArgAction::Count
-            | ArgAction::Help
-            | ArgAction::HelpShort
-            | ArgAction::HelpLong
-            | ArgAction::Version
-    )
 }
 
 /// Whether the value is optional.

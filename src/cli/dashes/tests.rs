@@ -14,8 +14,6 @@ fn program() -> Command {
         .arg(Arg::new("flags").long("flags").alias("bits"))
         .arg(Arg::new("words").num_args(0..));
     Command::new("quorate")
-        .version("1")
-        .arg(Arg::new("token").long("token").global(true))
         .subcommand(
             Command::new("agent")
                 .arg(maybe)
@@ -57,14 +55,10 @@ fn go_style_flags_convert_to_clap() {
         ("kv put -base64 k -1", "kv put --base64 -- k -1"),
         ("kv put -base64=false k", "kv put -- k"),
         ("kv put -bits 3 - -flags", "kv put --flags=3 -- - -flags"),
-        ("kv put -token t k v", "kv put --token=t -- k v"),
-        ("-token t kv put", "--token=t kv put"),
         ("bare -k v", "bare -k=v"),
         ("kv nothing -x", "kv nothing -x"),
         ("agent -help", "agent --help"),
         ("-h", "--help"),
-        ("-v", "--version"),
-        ("--version", "--version"),
     ];
     for (line, wanted) in rows {
         assert_eq!(turned(line).as_deref(), Ok(wanted), "{line}");
