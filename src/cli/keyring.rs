@@ -74,7 +74,7 @@ impl Keyring {
                 .out
                 .line(format!("==> {doing} gossip encryption key..."));
             let body = serde_json::json!({ "Key": key.expose() }).to_string();
-            let got = client.request(method, PATH, body.into()).await;
+            let got = client.request(method, PATH, "", &[], body.into()).await;
             got.and_then(|it| it.json_or_null()).map(|json| {
                 let messages = json.get("Messages").cloned().map(serde_json::from_value);
                 print_messages(messages.and_then(Result::ok).unwrap_or_default(), world);

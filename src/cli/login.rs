@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use quorate_api::login::{Credentials, Signer};
 use quorate_base::acl::Secret;
 use quorate_enrol::proof::{aws_credentials, read_token};
 use quorate_providers::Io;
 use quorate_providers::internal::{AwsSource, aws_region, detect_cloud};
-use reqwest::Url;
+use reqwest::{Method, Url};
 use serde_json::{Value, json};
 
 use super::connect::{AgentOptions, ServerOptions};
@@ -127,10 +128,14 @@ impl Login {
         let meta = meta.ok_or_else(|| Failure::misuse("-meta takes KEY=VALUE"))?;
         let body = json!({ "AuthMethod": method, "BearerToken": bearer, "Meta": meta });
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
-        let token = client
-            .post("/v1/acl/login", "", &params, body.to_string().into())
-            .await;
-        let token = token.and_then(|it| it.json::<Value>());
+        let sent = client.request(
+            Method::POST,
+            "/v1/acl/login",
+            "",
+            &params,
+            body.to_string().into(),
+        );
+        let token = sent.await.and_then(|got| got.json::<Value>());
         let token = token.map_err(Failure::context("Error logging in"))?;
         let secret = token.get("SecretID").and_then(Value::as_str);
         let secret =
@@ -207,10 +212,9 @@ impl Aws {
 impl Logout {
     pub(super) async fn run(self, world: &World) -> Result<(), Failure> {
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
-        let done = client
-            .post("/v1/acl/logout", "", &params, bytes::Bytes::new())
-            .await;
-        done.map(drop)
-            .map_err(Failure::context("Error destroying token"))
+        let sent = client.request(Method::POST, "/v1/acl/logout", "", &params, Bytes::new());
+        sent.await
+            .map_err(Failure::context("Error destroying token"))?;
+        Ok(())
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn read_text(argument: &str, world: &mut World) -> Result<String, Fai
     text.map_err(|error| Failure::new(format!("Error! The input {error}")))
 }
 
-fn set(object: &mut Object, name: &str, value: Option<impl Into<Value>>) {
+pub(super) fn set(object: &mut Object, name: &str, value: Option<impl Into<Value>>) {
     object.extend(value.map(|value| (name.to_owned(), value.into())));
 }
 

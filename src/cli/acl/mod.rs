@@ -6,6 +6,7 @@ mod objects;
 mod print;
 
 use quorate_base::acl::{Kind, Secret};
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::connect::{AgentOptions, ServerOptions};
@@ -112,7 +113,8 @@ impl Bootstrap {
         };
         let body = json!({ "BootstrapSecret": secret.trim() });
         let api = Api::new(&self.common, "Failed ACL bootstrapping", world)?;
-        let token = api.put("bootstrap", &body).await.map_err(|failure| {
+        let sent = api.send(Method::PUT, "bootstrap", Some(&body)).await;
+        let token = sent.map_err(|failure| {
             Failure::new(format!(
                 "{}\nIf the management token is lost: `quorate secure-join show management-token` \
                  prints that of a secret file. Otherwise write the reset index into the file \
@@ -258,7 +260,8 @@ impl Templates {
             }
             Self::Preview(it) => {
                 let path = format!("templated-policy/preview/{}", it.name);
-                let policy = api.post(&path, &fields::variables(&it.var)?).await?;
+                let variables = fields::variables(&it.var)?;
+                let policy = api.send(Method::POST, &path, Some(&variables)).await?;
                 return print::one(Kind::Policy, &policy, common, world);
             }
         };
@@ -293,7 +296,10 @@ impl Replication {
         let api = Api::new(common, "Error in ACL replication", world)?;
         let status = match self {
             Self::Status(_) => api.get("replication", &[]).await?,
-            Self::Accept(_) => api.put("replication/accept", &json!({})).await?,
+            Self::Accept(_) => {
+                api.send(Method::PUT, "replication/accept", Some(&json!({})))
+                    .await?
+            }
         };
         if common.format.is_json() {
             return print_json(&status, world);

@@ -1,10 +1,12 @@
 //! The commands that every kind of ACL object has: create, read, update, delete and list.
 
+use bytes::Bytes;
 use quorate_base::acl::{ANONYMOUS_ID, Kind};
 use quorate_http::{Client, ClientError, Got};
+use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::fields::{Fields, Mode};
+use super::fields::{Fields, Mode, set};
 use super::help::{about, example, own};
 use super::{Common, print};
 use crate::cli::format::print_json;
@@ -32,33 +34,25 @@ impl<'a> Api<'a> {
         })
     }
 
+    pub(super) async fn get(&self, path: &str, params: &[(&str, &str)]) -> Result<Value, Failure> {
+        let params = [params, &self.params].concat();
+        self.json(self.client.get(PATH, path, &params).await)
+    }
+
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Value, Failure> {
+        let body = body.map_or_else(Bytes::new, |body| body.to_string().into());
+        let sent = self.client.request(method, PATH, path, &self.params, body);
+        self.json(sent.await)
+    }
+
     fn json(&self, got: Result<Got, ClientError>) -> Result<Value, Failure> {
         got.and_then(|got| got.json_or_null())
             .map_err(Failure::context(&self.failed))
-    }
-
-    pub(super) async fn get(&self, path: &str, params: &[(&str, &str)]) -> Result<Value, Failure> {
-        self.json(
-            self.client
-                .get(PATH, path, &[params, &self.params].concat())
-                .await,
-        )
-    }
-
-    pub(super) async fn put(&self, path: &str, body: &Value) -> Result<Value, Failure> {
-        self.json(
-            self.client
-                .put(PATH, path, &self.params, body.to_string().into())
-                .await,
-        )
-    }
-
-    pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
-        self.json(
-            self.client
-                .post(PATH, path, &self.params, body.to_string().into())
-                .await,
-        )
     }
 }
 
@@ -225,11 +219,8 @@ impl<F: Fields> Objects<F> {
             Self::Delete { target, common } => {
                 let api = Api::new(&common, &failed("delete"), world)?;
                 let id = target.id(kind, &api).await?;
-                api.json(
-                    api.client
-                        .delete(PATH, &format!("{one}/{id}"), &api.params)
-                        .await,
-                )?;
+                api.send(Method::DELETE, &format!("{one}/{id}"), None)
+                    .await?;
                 let (first, rest) = kind.as_str().split_at(1);
                 world.out.line(format!(
                     "{}{rest} {id:?} deleted successfully",
@@ -254,16 +245,11 @@ impl<F: Fields> Objects<F> {
 impl<F: Fields> Write<F> {
     async fn run(self, mode: Mode, world: &mut World) -> Result<(), Failure> {
         let (kind, (one, _, id_field)) = (F::KIND, names(F::KIND));
-        let doing = if mode == Mode::Create {
-            "create new"
-        } else {
-            "update"
+        let failed = match mode {
+            Mode::Create => format!("Failed to create new {}", kind.as_str()),
+            Mode::Merge | Mode::Replace => format!("Failed to update {}", kind.as_str()),
         };
-        let api = Api::new(
-            &self.common,
-            &format!("Failed to {doing} {}", kind.as_str()),
-            world,
-        )?;
+        let api = Api::new(&self.common, &failed, world)?;
         let (path, mut object) = if mode == Mode::Create {
             (one.to_owned(), json!({ id_field: self.target.id }))
         } else {
@@ -275,18 +261,12 @@ impl<F: Fields> Write<F> {
             // What identifies the object stays, even with `-no-merge`.
             let is_kept = |name: &str| matches!(name, "Name" | "Local" | "Type");
             object.retain(|name, _| mode != Mode::Replace || is_kept(name));
-            let given = [
-                ("Name", self.target.name),
-                ("Description", self.description),
-            ];
-            object.extend(
-                given
-                    .into_iter()
-                    .filter_map(|(name, it)| Some((name.to_owned(), it?.into()))),
-            );
+            set(object, "Name", self.target.name);
+            set(object, "Description", self.description);
             self.fields.apply(object, mode, world)?;
         }
-        print::one(kind, &api.put(&path, &object).await?, &self.common, world)
+        let stored = api.send(Method::PUT, &path, Some(&object)).await?;
+        print::one(kind, &stored, &self.common, world)
     }
 }
 
@@ -310,9 +290,8 @@ impl CloneToken {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let api = Api::new(&self.common, "Error cloning token", world)?;
         let path = format!("token/{}/clone", self.target.id(Kind::Token, &api).await?);
-        let copy = api
-            .put(&path, &json!({ "Description": self.description }))
-            .await?;
+        let body = json!({ "Description": self.description });
+        let copy = api.send(Method::PUT, &path, Some(&body)).await?;
         print::one(Kind::Token, &copy, &self.common, world)
     }
 }

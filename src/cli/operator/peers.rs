@@ -81,7 +81,9 @@ impl TransferLeader {
         let mut params = self.server.params();
         params.extend(self.id.as_deref().map(|id| ("id", id)));
         let path = "/v1/operator/raft/transfer-leader";
-        let response = client.post(path, "", &params, Bytes::new()).await;
+        let response = client
+            .request(reqwest::Method::POST, path, "", &params, Bytes::new())
+            .await;
         // The misspelling "transfering" is Consul's. Keep it, because scripts search for it.
         response.map_err(Failure::context("Error transfering leadership"))?;
         world.out.line("Success");

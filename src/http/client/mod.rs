@@ -211,7 +211,7 @@ impl Client {
         rest: &str,
         params: &[(&str, &str)],
     ) -> Result<Got, ClientError> {
-        self.send(Method::GET, self.url(endpoint, rest, params)?, Bytes::new())
+        self.request(Method::GET, endpoint, rest, params, Bytes::new())
             .await
     }
 
@@ -268,22 +268,7 @@ impl Client {
         params: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Got, ClientError> {
-        self.send(Method::PUT, self.url(endpoint, rest, params)?, body)
-            .await
-    }
-
-    /// Sends a POST request.
-    ///
-    /// # Errors
-    /// See [`ClientError`]. Every status except 200 is an error.
-    pub async fn post(
-        &self,
-        endpoint: &str,
-        rest: &str,
-        params: &[(&str, &str)],
-        body: Bytes,
-    ) -> Result<Got, ClientError> {
-        self.send(Method::POST, self.url(endpoint, rest, params)?, body)
+        self.request(Method::PUT, endpoint, rest, params, body)
             .await
     }
 
@@ -297,8 +282,8 @@ impl Client {
         rest: &str,
         params: &[(&str, &str)],
     ) -> Result<Got, ClientError> {
-        let url = self.url(endpoint, rest, params)?;
-        self.send(Method::DELETE, url, Bytes::new()).await
+        self.request(Method::DELETE, endpoint, rest, params, Bytes::new())
+            .await
     }
 
     /// Sends a request with any method and a body. Every status except 200 is an error.
@@ -306,9 +291,13 @@ impl Client {
         &self,
         method: Method,
         endpoint: &str,
+        rest: &str,
+        params: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Got, ClientError> {
-        self.send(method, self.url(endpoint, "", &[])?, body).await
+        let url = self.url(endpoint, rest, params)?;
+        let (status, got) = self.exchange(method, url, body).await?;
+        got.with_status(status)
     }
 
     fn url(&self, endpoint: &str, rest: &str, params: &[(&str, &str)]) -> Result<Url, ClientError> {
@@ -330,11 +319,6 @@ impl Client {
             }
         }
         Ok(url)
-    }
-
-    async fn send(&self, method: Method, url: Url, body: Bytes) -> Result<Got, ClientError> {
-        let (status, got) = self.exchange(method, url, body).await?;
-        got.with_status(status)
     }
 
     async fn exchange(
