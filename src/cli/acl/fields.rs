@@ -79,14 +79,18 @@ impl Fields for PolicyFields {
     }
 }
 
-/// Sets a list of links: `given` replaces the stored ones unless it is empty, and `added` extends them.
-fn link(object: &mut Object, field: &str, given: Vec<Value>, added: Vec<Value>) {
-    let stored = object.get(field).and_then(Value::as_array);
-    let kept = stored
-        .filter(|_| given.is_empty())
-        .cloned()
-        .unwrap_or(given);
-    object.insert(field.to_owned(), [kept, added].concat().into());
+/// Replaces a list of links, unless `given` is empty. With `merges` it extends the list instead.
+fn replace(object: &mut Object, field: &str, given: Vec<Value>, merges: bool) {
+    if !merges && !given.is_empty() {
+        object.remove(field);
+    }
+    append(object, field, given);
+}
+
+fn append(object: &mut Object, field: &str, added: Vec<Value>) {
+    let stored = object.get(field).and_then(Value::as_array).cloned();
+    let all = [stored.unwrap_or_default(), added].concat();
+    object.insert(field.to_owned(), all.into());
 }
 
 fn by_id_and_name(ids: &[String], names: &[String]) -> Vec<Value> {
@@ -144,31 +148,22 @@ pub(in crate::cli) struct RoleFields {
 }
 
 impl RoleFields {
-    /// The given links replace the stored ones of their kind, unless `adds` is set.
-    fn link_all(self, object: &mut Object, adds: bool) -> Result<(), Failure> {
-        let lists = [
-            (
-                "Policies",
-                by_id_and_name(&self.policy_id, &self.policy_name),
-            ),
-            ("ServiceIdentities", services(&self.service_identity)),
-            ("NodeIdentities", nodes(&self.node_identity)),
-        ];
-        for (field, given) in lists {
-            let (given, added) = if adds {
-                (Vec::new(), given)
-            } else {
-                (given, Vec::new())
-            };
-            link(object, field, given, added);
-        }
+    /// The given links replace the stored ones of their kind, unless that kind is among `merges`.
+    fn link_all(self, object: &mut Object, merges: &Merges) -> Result<(), Failure> {
+        let policies = by_id_and_name(&self.policy_id, &self.policy_name);
+        let (services, nodes) = (services(&self.service_identity), nodes(&self.node_identity));
+        replace(object, "Policies", policies, merges.policies);
+        replace(object, "ServiceIdentities", services, merges.services);
+        replace(object, "NodeIdentities", nodes, merges.nodes);
         let variables = variables(&self.var)?;
-        let [given, added] = [self.templated_policy, self.append_templated_policy].map(|name| {
-            Vec::from_iter(
-                name.map(|name| json!({ "TemplateName": name, "TemplateVariables": variables })),
-            )
-        });
-        link(object, "TemplatedPolicies", given, added);
+        let template = |name: Option<String>| {
+            let link =
+                name.map(|name| json!({ "TemplateName": name, "TemplateVariables": variables }));
+            Vec::from_iter(link)
+        };
+        let field = "TemplatedPolicies";
+        replace(object, field, template(self.templated_policy), false);
+        append(object, field, template(self.append_templated_policy));
         Ok(())
     }
 }
@@ -178,7 +173,14 @@ impl Fields for RoleFields {
 
     /// As in Consul, updating a role adds to its links, whereas updating a token replaces them.
     fn apply(self, object: &mut Object, mode: Mode, _: &mut World) -> Result<(), Failure> {
-        self.link_all(object, mode == Mode::Merge)
+        let adds = mode == Mode::Merge;
+        let merges = Merges {
+            policies: adds,
+            roles: adds,
+            services: adds,
+            nodes: adds,
+        };
+        self.link_all(object, &merges)
     }
 }
 
@@ -259,62 +261,20 @@ struct Merges {
 impl Fields for TokenFields {
     const KIND: Kind = Kind::Token;
 
-    fn apply(mut self, object: &mut Object, _: Mode, _: &mut World) -> Result<(), Failure> {
-        let (merges, links) = (&self.merges, &mut self.links);
-        for (is_merged, given, added) in [
-            (
-                merges.policies,
-                &mut links.policy_id,
-                &mut self.append_policy_id,
-            ),
-            (
-                merges.policies,
-                &mut links.policy_name,
-                &mut self.append_policy_name,
-            ),
-            (merges.roles, &mut self.role_id, &mut self.append_role_id),
-            (
-                merges.roles,
-                &mut self.role_name,
-                &mut self.append_role_name,
-            ),
-            (
-                merges.services,
-                &mut links.service_identity,
-                &mut self.append_service_identity,
-            ),
-            (
-                merges.nodes,
-                &mut links.node_identity,
-                &mut self.append_node_identity,
-            ),
-        ] {
-            if is_merged {
-                added.append(given);
-            }
-        }
+    fn apply(self, object: &mut Object, _: Mode, _: &mut World) -> Result<(), Failure> {
         set(object, "SecretID", self.secret.as_ref().map(Secret::expose));
         set(object, "Local", self.local.then_some(true));
         set(object, "ExpirationTTL", self.expires_ttl);
-        self.links.link_all(object, false)?;
+        self.links.link_all(object, &self.merges)?;
         let roles = by_id_and_name(&self.role_id, &self.role_name);
-        link(
-            object,
-            "Roles",
-            roles,
-            by_id_and_name(&self.append_role_id, &self.append_role_name),
-        );
-        let added = [
-            (
-                "Policies",
-                by_id_and_name(&self.append_policy_id, &self.append_policy_name),
-            ),
-            ("ServiceIdentities", services(&self.append_service_identity)),
-            ("NodeIdentities", nodes(&self.append_node_identity)),
-        ];
-        for (field, added) in added {
-            link(object, field, Vec::new(), added);
-        }
+        replace(object, "Roles", roles, self.merges.roles);
+        let roles = by_id_and_name(&self.append_role_id, &self.append_role_name);
+        let policies = by_id_and_name(&self.append_policy_id, &self.append_policy_name);
+        let services = services(&self.append_service_identity);
+        append(object, "Roles", roles);
+        append(object, "Policies", policies);
+        append(object, "ServiceIdentities", services);
+        append(object, "NodeIdentities", nodes(&self.append_node_identity));
         Ok(())
     }
 }
