@@ -9,7 +9,7 @@
 use quorate_providers::internal::providers;
 
 use super::lookups::{Lookups, Outcome, problems};
-use super::{Count, Failure, World};
+use super::{Failure, World};
 
 /// Resolves a `provider=...` string and prints its addresses on one line. Returns the exit code.
 pub(super) async fn run(
@@ -23,23 +23,18 @@ pub(super) async fn run(
         let names = names.join(" ");
         world.out.problem(format!("Registered providers: {names}"));
     }
-    let mut count = Count::default();
     let mut failure = None;
-    lookups
-        .run(|finished| {
-            count.add(&finished.outcome);
-            if let Outcome::Answered(answer) = &finished.outcome {
-                let found = finished.addresses();
-                count.found = found.len();
-                world.out.line(found.join(" "));
-                if !is_quiet || !answer.is_complete() {
-                    lookups.print_problems(&finished, world);
-                }
-            } else {
-                failure = Some(problems(&finished).join("\n"));
-            }
-        })
-        .await;
+    let running = lookups.run(|finished| {
+        let Outcome::Answered(answer) = &finished.outcome else {
+            failure = Some(problems(&finished).join("\n"));
+            return;
+        };
+        world.out.line(finished.addresses().join(" "));
+        if !is_quiet || !answer.is_complete() {
+            lookups.print_problems(&finished, world);
+        }
+    });
+    let count = running.await;
     match failure {
         Some(failure) => Err(Failure::new(failure)),
         None => Ok(count.code(at_least)),

@@ -41,13 +41,3 @@ fn line(instance: &Instance, fate: &Fate) -> String {
         Fate::Unreachable(why) => format!("unreachable: {label} {why} (from {call})"),
     }
 }
-
-/// Describes what discovery did with a cloud instance. Returns a label, such as `kept`. If the
-/// instance was not kept, also returns the reason.
-pub(super) fn fate(fate: &Fate) -> (&'static str, Option<&str>) {
-    match fate {
-        Fate::Kept(_) => ("kept", None),
-        Fate::Dropped(why) => ("dropped", Some(why)),
-        Fate::Unreachable(why) => ("unreachable", Some(why)),
-    }
-}

@@ -12,28 +12,21 @@ use quorate_providers::{Address, AddressKind, Answer, Contact, Fate, Host, Insta
 use serde_json::{Value, json};
 
 use super::lookups::{Finished, Lookups, Outcome};
-use super::{Count, World, explain};
+use super::{Count, World};
 
 /// Waits for all lookups, then prints their results as one JSON object. Errors appear both in the
 /// JSON and on standard error.
 pub(super) async fn print(lookups: Lookups<'_>, is_explained: bool, world: &mut World) -> Count {
     let mut all = Vec::new();
-    lookups
-        .run(|finished| {
-            lookups.print_problems(&finished, world);
-            all.push(finished);
-        })
-        .await;
+    let running = lookups.run(|finished| {
+        lookups.print_problems(&finished, world);
+        all.push(finished);
+    });
+    let count = running.await;
     all.sort_by_key(|finished| finished.index);
-    let mut count = Count::default();
-    for finished in &all {
-        count.add(&finished.outcome);
-    }
-    let contacts = contacts(&all);
-    count.found = contacts.len();
     let mut object = json!({
         "complete": count.missing == 0,
-        "contacts": contacts,
+        "contacts": contacts(&all),
         "gaps": gaps(&all),
         "errors": errors(&all),
     });
@@ -143,12 +136,13 @@ fn errors(all: &[Finished<'_>]) -> Vec<Value> {
 /// Returns a JSON object for each cloud instance that a provider listed. The object says whether
 /// the instance was kept or dropped.
 fn instances(all: &[Finished<'_>]) -> Vec<Value> {
-    let of = |(finished, answer)| {
-        let (finished, answer): (&Finished<'_>, &Answer) = (finished, answer);
-        let seen = |(instance, fate): &(Instance, Fate)| seen(instance, fate, finished.text);
-        answer.seen.iter().map(seen).collect::<Vec<_>>()
-    };
-    answers(all).flat_map(of).collect()
+    let mut instances = Vec::new();
+    for (finished, answer) in answers(all) {
+        for (instance, fate) in &answer.seen {
+            instances.push(seen(instance, fate, finished.text));
+        }
+    }
+    instances
 }
 
 fn seen(instance: &Instance, fate: &Fate, text: &str) -> Value {
@@ -160,7 +154,11 @@ fn seen(instance: &Instance, fate: &Fate, text: &str) -> Value {
             "spare": address.is_spare,
         })
     };
-    let (word, why) = explain::fate(fate);
+    let (word, why) = match fate {
+        Fate::Kept(_) => ("kept", None),
+        Fate::Dropped(why) => ("dropped", Some(why)),
+        Fate::Unreachable(why) => ("unreachable", Some(why)),
+    };
     json!({
         "fate": word,
         "why": why,

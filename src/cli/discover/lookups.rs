@@ -63,12 +63,17 @@ impl<'a> Lookups<'a> {
     }
 
     /// Starts all lookups. `on_result` gets each result as soon as it is available.
-    pub(super) async fn run(&self, mut on_result: impl FnMut(Finished<'a>)) {
+    pub(super) async fn run(&self, mut on_result: impl FnMut(Finished<'a>)) -> Count {
         let start = |(index, text): (usize, &'a String)| self.one(index, text);
         let mut running: FuturesUnordered<_> = self.texts.iter().enumerate().map(start).collect();
+        let (mut count, mut found) = (Count::default(), BTreeSet::new());
         while let Some(finished) = running.next().await {
+            count.add(&finished.outcome);
+            found.extend(finished.addresses());
             on_result(finished);
         }
+        count.found = found.len();
+        count
     }
 
     async fn one(&self, index: usize, text: &'a str) -> Finished<'a> {
@@ -96,9 +101,7 @@ impl<'a> Lookups<'a> {
     /// explanations go to standard error.
     pub(super) async fn print(&self, is_explained: bool, world: &mut World) -> Count {
         let mut printed = BTreeSet::new();
-        let mut count = Count::default();
         self.run(|finished| {
-            count.add(&finished.outcome);
             if is_explained {
                 for line in explain::lines(&finished) {
                     world.out.problem(self.named(&finished, line));
@@ -111,11 +114,7 @@ impl<'a> Lookups<'a> {
                 }
             }
         })
-        .await;
-        Count {
-            found: printed.len(),
-            ..count
-        }
+        .await
     }
 
     /// Prints the errors of a result.

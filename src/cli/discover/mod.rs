@@ -262,9 +262,10 @@ fn query_error(text: &str, error: &QueryError) -> String {
     let Some(picture) = quorate_providers::picture(text, error) else {
         return words;
     };
-    let lines = picture.to_string();
-    let indented: Vec<String> = lines.lines().map(|line| format!("  {line}")).collect();
-    format!("{words}\n{}", indented.join("\n"))
+    for line in picture.to_string().lines() {
+        words = format!("{words}\n  {line}");
+    }
+    words
 }
 
 /// Formats `error` with the prefix `what`, followed by one line for each underlying cause.

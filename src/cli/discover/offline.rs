@@ -9,22 +9,10 @@ use super::{DONE, FAILED, World, query_error};
 /// Prints the `key=value` pairs of each `provider=...` string as a JSON object. If a string does
 /// not parse, prints the syntax error instead.
 pub(super) fn parse(texts: &[String], show_secrets: bool, world: &mut World) -> u8 {
-    let mut code = DONE;
-    for text in texts {
-        match read_pairs(text) {
-            Ok(pairs) => {
-                let object = object(pairs, show_secrets);
-                world.out.line(Value::Object(object).to_string());
-            }
-            Err(error) => {
-                world
-                    .out
-                    .problem(query_error(text, &QueryError::Grammar(error)));
-                code = FAILED;
-            }
-        }
-    }
-    code
+    print_each(texts, world, |text| {
+        let pairs = read_pairs(text).map_err(QueryError::Grammar)?;
+        Ok(Value::Object(object(pairs, show_secrets)).to_string())
+    })
 }
 
 fn object(pairs: Vec<(String, String)>, show_secrets: bool) -> Map<String, Value> {
@@ -44,10 +32,20 @@ fn object(pairs: Vec<(String, String)>, show_secrets: bool) -> Map<String, Value
 /// Validates each `provider=...` string. Prints the parsed form if the string is valid, and the
 /// errors if not.
 pub(super) fn check(texts: &[String], world: &mut World) -> u8 {
+    print_each(texts, world, |text| {
+        Ok(format!("valid: {}", Query::parse(text)?))
+    })
+}
+
+fn print_each(
+    texts: &[String],
+    world: &mut World,
+    line: impl Fn(&str) -> Result<String, QueryError>,
+) -> u8 {
     let mut code = DONE;
     for text in texts {
-        match Query::parse(text) {
-            Ok(query) => world.out.line(format!("valid: {query}")),
+        match line(text) {
+            Ok(line) => world.out.line(line),
             Err(error) => {
                 world.out.problem(query_error(text, &error));
                 code = FAILED;
