@@ -1,5 +1,6 @@
 //! Tells on standard error how far long work has come.
 
+use std::fmt::Display;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -25,28 +26,21 @@ pub(super) async fn reporting<T>(
     }
 }
 
-/// Counts the keys that a command has handled, and reports their number now and then.
-pub(super) struct KeyCount {
-    verb: &'static str,
-    pub(super) count: usize,
+/// Reports the progress of work that tells about each of its steps, but only now and then.
+pub(super) struct Progress {
     due: Instant,
 }
 
-impl KeyCount {
-    pub(super) fn new(verb: &'static str) -> Self {
+impl Progress {
+    pub(super) fn new() -> Self {
         let due = Instant::now() + PROGRESS_INTERVAL;
-        Self {
-            verb,
-            count: 0,
-            due,
-        }
+        Self { due }
     }
 
-    pub(super) fn add(&mut self, count: usize, out: &mut Out) {
-        self.count += count;
+    pub(super) fn report(&mut self, out: &mut Out, line: impl Display) {
         if Instant::now() >= self.due {
-            self.due = Instant::now() + PROGRESS_INTERVAL;
-            out.problem(format_args!("{} {} keys so far", self.verb, self.count));
+            *self = Self::new();
+            out.problem(line);
         }
     }
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::entries::{Batches, Entry};
 use super::{PATH, one_key};
 use crate::cli::connect::{AgentOptions, ReadOptions};
-use crate::cli::progress::KeyCount;
+use crate::cli::progress::Progress;
 use crate::cli::{Failure, World};
 
 /// The agent ends a download that stalls, but a pager may pause for any time. So this much waits in
@@ -40,7 +40,7 @@ impl Export {
         let mut params = self.read.params();
         params.extend([("recurse", ""), ("stream", "")]);
         let found = client.find_streamed(PATH, prefix, &params).await;
-        let mut exported = KeyCount::new("Exported");
+        let (mut count, mut progress) = (0_usize, Progress::new());
         if let Some(list) = found.map_err(Failure::context(failed))? {
             let ahead_bytes = AHEAD_BYTES_MAX.min(Real.memory() / MEMORY_PER_AHEAD);
             let mut batches = Batches::read(list.into_reader(), ahead_bytes);
@@ -49,15 +49,14 @@ impl Export {
             {
                 let mut text = String::new();
                 for entry in batch.map_err(Failure::context(failed))? {
-                    text.push_str(&list_item(entry, exported.count == 0));
-                    exported.add(1, &mut world.out);
+                    text.push_str(&list_item(entry, count == 0));
+                    count += 1;
+                    progress.report(&mut world.out, format_args!("Exported {count} keys so far"));
                 }
                 world.out.raw(text);
             }
         }
-        world
-            .out
-            .raw_line(if exported.count == 0 { "[]" } else { "\n]" });
+        world.out.raw_line(if count == 0 { "[]" } else { "\n]" });
         if Seen::so_far().may_hide() {
             return Err(Failure::new(
                 "Error! The export may be incomplete, because ACLs can hide keys from this caller.",

@@ -17,7 +17,7 @@ use super::entries::{self, Entry};
 use super::{PATH, without_slash};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::out::Out;
-use crate::cli::progress::KeyCount;
+use crate::cli::progress::Progress;
 use crate::cli::{Failure, World};
 
 /// The copy of a pipe stays in memory up to this size.
@@ -153,22 +153,17 @@ fn checked(data: &str, world: &mut World) -> Result<Box<dyn Read + Send>, Failur
 
 fn checked_copy(from: impl Read, out: &mut Out) -> Result<Box<dyn Read + Send>, Failure> {
     let mut copy = SpooledTempFile::new(COPY_IN_MEMORY_MAX);
-    check(
-        Copying {
-            from,
-            to: &mut copy,
-        },
-        out,
-    )
-    .map_err(malformed)?;
+    let to = &mut copy;
+    check(Copying { from, to }, out).map_err(malformed)?;
     copy.rewind().map_err(malformed)?;
     Ok(Box::new(copy))
 }
 
 fn check(from: impl Read, out: &mut Out) -> Result<(), String> {
-    let mut checked = KeyCount::new("Checked");
+    let (mut count, mut progress) = (0_usize, Progress::new());
     entries::for_each(from, |entry| {
-        checked.add(1, out);
+        count += 1;
+        progress.report(out, format_args!("Checked {count} keys so far"));
         value_of(&entry).map(drop)
     })
 }

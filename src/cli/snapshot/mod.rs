@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::connect::{AgentOptions, ServerOptions};
-use super::progress::{PROGRESS_INTERVAL, reporting};
+use super::progress::reporting;
 use super::{Failure, World};
 
 /// How much of a file is read, and uploaded, at a time. Large enough to make system calls cheap.
@@ -186,6 +186,7 @@ mod tests {
     use std::io::SeekFrom;
 
     use super::*;
+    use crate::cli::progress::PROGRESS_INTERVAL;
 
     #[test]
     fn progress_follows_the_position_in_the_file() {

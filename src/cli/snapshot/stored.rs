@@ -10,17 +10,17 @@ use quorate_api::backups::StoredBackup;
 use quorate_backup::bucket::{Bucket, BucketError, Keys, Label, split};
 use quorate_backup::{Location, Position};
 use quorate_base::telemetry::rfc3339;
-use quorate_base::tls::ClusterSecret;
 use quorate_base::types::{ClusterId, bytes, short_list};
 use quorate_config::GossipKey;
 use quorate_http::Client;
 use quorate_providers::Io;
+use quorate_providers::internal::decode_text;
 use quorate_state::{Answer, Query};
-use tokio::time::Instant;
 
-use super::PROGRESS_INTERVAL;
 use crate::cli::connect::AgentOptions;
 use crate::cli::format::{Format, print_json};
+use crate::cli::progress::Progress;
+use crate::cli::secret_file::Place;
 use crate::cli::table::columns;
 use crate::cli::{Failure, Out, World};
 
@@ -51,30 +51,12 @@ impl KeyOptions {
     }
 
     pub(super) fn read(&self, world: &mut World) -> Result<Keys, Failure> {
-        let wrong =
-            |path: &Path, why: String| Failure::new(format!("Error: {} {why}", path.display()));
-        let open =
-            |path: &Path| File::open(path).map_err(|error| format!("cannot be read: {error}"));
-        let secret = self.secret_file.as_deref().map(|path| {
-            let read = match path.to_str() {
-                Some("-") => ClusterSecret::read(&mut world.stdin),
-                _ => open(path).and_then(ClusterSecret::read),
-            };
-            read.map_err(|why| wrong(path, why))
-        });
+        let secret = self
+            .secret_file
+            .clone()
+            .map(|file| Place { file }.read(world));
         let key = self.key_file.as_deref().map(|path| {
-            let read = open(path).and_then(|file| {
-                let mut bytes = Vec::new();
-                let read = file.take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes);
-                read.map_err(|error| format!("cannot be read: {error}"))?;
-                let text =
-                    quorate_providers::internal::decode_text(&bytes).map_err(|it| it.to_string());
-                let key = GossipKey::parse(&text?);
-                key.map_err(|_for_gossip| {
-                    "holds no `backup.key`; for a secret file, give -secret-file".into()
-                })
-            });
-            read.map_err(|why| wrong(path, why))
+            read_key(path).map_err(|why| Failure::new(format!("Error: {} {why}", path.display())))
         });
         let (secret, key) = (secret.transpose()?, key.transpose()?);
         let keys = Keys::new(key.as_ref().map(GossipKey::as_bytes), secret.as_ref(), []);
@@ -82,6 +64,16 @@ impl KeyOptions {
             Failure::new("Error: backups are encrypted; give -secret-file or -key-file")
         })
     }
+}
+
+fn read_key(path: &Path) -> Result<GossipKey, String> {
+    let mut bytes = Vec::new();
+    let read =
+        File::open(path).and_then(|file| file.take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes));
+    read.map_err(|error| format!("cannot be read: {error}"))?;
+    let text = decode_text(&bytes).map_err(|error| error.to_string())?;
+    GossipKey::parse(&text)
+        .map_err(|_for_gossip| "holds no `backup.key`; for a secret file, give -secret-file".into())
 }
 
 /// The location that an argument names; `None` for a file.
@@ -107,15 +99,13 @@ fn failed(error: BucketError) -> Failure {
 
 /// Reports a long transfer on standard error. A total is known only while reading.
 fn progress(out: &mut Out) -> impl FnMut(u64, Option<u64>) + Send {
-    let mut told = Instant::now();
+    let mut progress = Progress::new();
     move |done, all| {
-        if told.elapsed() >= PROGRESS_INTERVAL {
-            told = Instant::now();
-            out.problem(match all {
-                Some(all) => format!("Read and verified {} of {} MiB", done >> 20, all >> 20),
-                None => format!("Uploaded {} MiB", done >> 20),
-            });
-        }
+        let line = match all {
+            Some(all) => format!("Read and verified {} of {} MiB", done >> 20, all >> 20),
+            None => format!("Uploaded {} MiB", done >> 20),
+        };
+        progress.report(out, line);
     }
 }
 
