@@ -5,7 +5,7 @@ use quorate_agent::{Reloader, as_client, await_address, await_interfaces, report
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{is_disk_full, raise_descriptor_limit};
 use quorate_base::telemetry::{self, Format, Outputs};
-use quorate_base::types::chain;
+use quorate_base::types::{chain, join_with};
 use quorate_config::{
     self as config, Config, ConfigError, ConfigErrors, Mode, ProofKind, Unchecked,
 };
@@ -73,7 +73,7 @@ async fn load_and_run(
             Unchecked::from_matches(&again)
                 .and_then(|settings| settings.check(check_query))
                 .map(|loaded| loaded.config)
-                .map_err(|errors| in_one_line(&errors))
+                .map_err(|errors| join_with(errors.iter(), "; "))
         }),
         set_log_level: Box::new(move |to| log_level.set(to)),
     };
@@ -129,20 +129,11 @@ pub(super) fn config_failure(errors: &ConfigErrors) -> Failure {
     Failure::new(lines.join("\n"))
 }
 
-fn in_one_line(errors: &ConfigErrors) -> String {
-    let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
-    texts.join("; ")
-}
-
 fn banner(config: &Config, world: &mut World) {
     let is_server = config.mode == Mode::Server;
     world.out.line("==> Starting Quorate agent...");
     let mut line = |name: &str, value: String| world.out.line(format!("{name:>22}: {value}"));
-    let clients: Vec<String> = config
-        .client_addrs
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let clients = join_with(config.client_addrs.iter(), " ");
     let ports = [config.ports.http, config.https_port, config.dns.port];
     let [http, https, dns] = ports.map(|port| port.map_or(-1, i32::from));
     line("Version", format!("'{}'", env!("CARGO_PKG_VERSION")));
@@ -154,10 +145,7 @@ fn banner(config: &Config, world: &mut World) {
     );
     line(
         "Client Addr",
-        format!(
-            "[{}] (HTTP: {http}, HTTPS: {https}, DNS: {dns})",
-            clients.join(" ")
-        ),
+        format!("[{clients}] (HTTP: {http}, HTTPS: {https}, DNS: {dns})"),
     );
     line(
         "Cluster Addr",

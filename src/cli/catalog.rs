@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::types::join_with;
 use quorate_http::{Client, ClientError, Got};
 use serde::{Deserialize, Serialize};
 
@@ -217,16 +218,11 @@ impl Services {
             world.out.problem(NO_SERVICES);
             return Ok(());
         }
-        let rows: Vec<Vec<String>> = services
-            .into_iter()
-            .map(|(name, tags)| {
-                if self.tags {
-                    vec![name, tags.join(",")]
-                } else {
-                    vec![name]
-                }
-            })
-            .collect();
+        let mut rows = Vec::new();
+        for (name, tags) in services {
+            let tags = self.tags.then(|| tags.join(","));
+            rows.push(vec![name, tags.unwrap_or_default()]);
+        }
         for line in columns(&rows) {
             world.out.line(line.trim_end());
         }
@@ -272,9 +268,6 @@ fn with_colons(pairs: &[String]) -> Vec<String> {
 }
 
 fn listed(pairs: &BTreeMap<String, String>) -> String {
-    let pairs: Vec<String> = pairs
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect();
-    pairs.join(", ")
+    let pairs = pairs.iter().map(|(name, value)| format!("{name}={value}"));
+    join_with(pairs, ", ")
 }

@@ -83,10 +83,8 @@ fn candidates(root: &Command, line: &str) -> Vec<String> {
         let names = flags.filter_map(Arg::get_long);
         names.map(|name| format!("{dashes}{name}")).collect()
     } else if command.has_subcommands() {
-        command
-            .get_subcommands()
-            .map(|below| below.get_name().to_owned())
-            .collect()
+        let names = command.get_subcommands().map(Command::get_name);
+        names.map(str::to_owned).collect()
     } else {
         // If the previous word is a flag, suggest that flag's values. Otherwise suggest the
         // positional argument's values.

@@ -289,16 +289,8 @@ impl Groups {
                 digests.collect::<Vec<_>>().join(","),
                 cell(group.get("Admits")),
             ];
-            rows.push(
-                row.map(|text| {
-                    if text.is_empty() {
-                        "-".to_owned()
-                    } else {
-                        text
-                    }
-                })
-                .to_vec(),
-            );
+            let shown = row.map(|text| if text.is_empty() { "-".into() } else { text });
+            rows.push(shown.to_vec());
         }
         world.out.lines(table::columns(&rows));
         Ok(())

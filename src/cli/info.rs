@@ -1,6 +1,7 @@
 //! The `info` command. It prints an agent's state, and can explain why the agent is not ready.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use quorate_http::{Client, ClientError, SelfJson, Stats, WhyJson};
 use serde::de::DeserializeOwned;
@@ -152,21 +153,21 @@ async fn fetch<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, Fa
 
 /// Formats the statistics: a heading per group, such as `raft:`, then its `name = value` lines.
 fn values(stats: &Stats) -> Vec<String> {
-    let groups = stats.iter();
-    groups
+    stats
+        .iter()
         .flat_map(|(group, values)| lines(group, values))
         .collect()
 }
 
-fn lines<'a>(
+fn lines(
     group: &str,
-    values: impl IntoIterator<Item = (&'a String, &'a String)>,
+    values: impl IntoIterator<Item = (impl Display, impl Display)>,
 ) -> Vec<String> {
-    let head = [format!("{group}:")].into_iter();
-    let values = values
-        .into_iter()
-        .map(|(name, value)| format!("\t{name} = {value}"));
-    head.chain(values).collect()
+    let mut lines = vec![format!("{group}:")];
+    for (name, value) in values {
+        lines.push(format!("\t{name} = {value}"));
+    }
+    lines
 }
 
 /// Formats each statistic as a `group.name = value` line, keyed by `group.name`. Skips the
@@ -174,14 +175,14 @@ fn lines<'a>(
 fn states(stats: &Stats) -> BTreeMap<String, String> {
     let mut stable = BTreeMap::new();
     for (group, values) in stats {
-        let rest = values
-            .iter()
-            .filter(|(name, _)| !VOLATILE.contains(&name.as_str()));
-        stable.extend(rest.map(|(name, value)| {
-            let about = format!("{group}.{name}");
-            let line = format!("{about} = {value}");
-            (about, line)
-        }));
+        for (name, value) in values {
+            if !VOLATILE.contains(&name.as_str()) {
+                stable.insert(
+                    format!("{group}.{name}"),
+                    format!("{group}.{name} = {value}"),
+                );
+            }
+        }
     }
     stable
 }
@@ -194,14 +195,8 @@ fn key_values_first(mut stats: Stats) -> Part {
         let Some(values) = stats.get_mut(group) else {
             continue;
         };
-        let selected: Vec<(String, String)> = names
-            .iter()
-            .filter_map(|name| values.remove_entry(*name))
-            .collect();
-        first.extend(lines(
-            group,
-            selected.iter().map(|(name, value)| (name, value)),
-        ));
+        let selected = names.iter().filter_map(|name| values.remove_entry(*name));
+        first.extend(lines(group, selected));
         if values.is_empty() {
             stats.remove(group);
         }

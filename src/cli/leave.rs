@@ -56,7 +56,7 @@ impl Leave {
         let mut printed = 0;
         loop {
             let (stages, ended) = tokio::select! {
-                ended = &mut leaving => (lines(&ended?.text()), true),
+                ended = &mut leaving => (ended?.text().lines().map(str::to_owned).collect(), true),
                 seen = seen_stages(client) => (seen, false),
             };
             for stage in stages.iter().skip(printed) {
@@ -82,10 +82,6 @@ async fn seen_stages(client: &Client) -> Vec<String> {
         .filter(|s| !s.is_empty())
         .map(str::to_owned)
         .collect()
-}
-
-fn lines(text: &str) -> Vec<String> {
-    text.lines().map(str::to_owned).collect()
 }
 
 /// Mark a failed member as left

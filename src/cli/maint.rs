@@ -99,21 +99,16 @@ impl Maint {
             client.get_json("/v1/agent/checks", &[]).await;
         let checks = checks.map_err(Failure::context("Error getting checks"))?;
         for check in checks.values() {
-            let mut lines = Vec::new();
-            if check.id == NODE_MAINTENANCE {
-                lines.extend(["Node:".to_owned(), format!("  Name:   {}", check.node)]);
+            let subject = if check.id == NODE_MAINTENANCE {
+                format!("Node:\n  Name:   {}", check.node)
             } else if check.id.starts_with(SERVICE_MAINTENANCE) {
-                lines.extend([
-                    "Service:".to_owned(),
-                    format!("  Name:   {}", check.service_name),
-                    format!("  ID:     {}", check.service_id),
-                ]);
+                let (name, id) = (&check.service_name, &check.service_id);
+                format!("Service:\n  Name:   {name}\n  ID:     {id}")
             } else {
                 continue;
-            }
-            lines.push(format!("  Reason: {}", check.notes));
-            world.out.line(lines.join("\n"));
-            world.out.line("");
+            };
+            let notes = &check.notes;
+            world.out.line(format!("{subject}\n  Reason: {notes}\n"));
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use super::connect::AgentOptions;
 use super::format::{Format, print_json};
 use super::live::{Frame, watch};
 use super::screen::Part;
-use super::table::columns;
+use super::table::{columns, width};
 use super::{DONE, Failure, NOTHING, World};
 
 /// The names of the member statuses, indexed by the API's numeric status code.
@@ -87,7 +87,9 @@ impl Members {
         let mut members = members.map_err(Failure::context("Error retrieving members"))?;
         members.retain(|member| status.is_match(status_name(member)));
         members.iter_mut().for_each(add_display_tags);
-        members.sort_by_cached_key(sort_key);
+        // Servers come first, because their segment is `<all>` and a client's is `<default>`.
+        members
+            .sort_by_cached_key(|member| (tag(member, "segment").to_owned(), member.name.clone()));
         Ok(members)
     }
 
@@ -122,26 +124,16 @@ impl Members {
                 optional: &OPTIONAL_COLUMNS,
             };
         }
-        let widest = |column: usize| {
-            let cells = rows.iter().filter_map(|row| row.get(column));
-            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-        };
         Part::Text {
-            indent: (0..3).map(|column| widest(column) + 2).sum(),
+            indent: (0..3).map(|column| width(&rows, column) + 2).sum(),
             lines: columns(&rows),
         }
     }
 }
 
-/// Sorts members by their `segment` tag, then by name. This puts servers first, because their tag
-/// is `<all>` and a client's is `<default>`.
-fn sort_key(member: &MemberJson) -> (String, String) {
-    (tag(member, "segment").to_owned(), member.name.clone())
-}
-
 /// Adds the `segment` and `ap` (admin partition) tags, so that the output matches `consul members`.
 fn add_display_tags(member: &mut MemberJson) {
-    let segment = match (is_server(member), tag(member, "segment")) {
+    let segment = match (tag(member, "role") == "consul", tag(member, "segment")) {
         (true, _) => "<all>",
         (false, "") => "<default>",
         (false, _) => return,
@@ -219,10 +211,6 @@ fn common_cells(member: &MemberJson) -> Vec<String> {
 fn status_name(member: &MemberJson) -> &'static str {
     let word = STATUSES.get(usize::from(member.status));
     word.copied().unwrap_or("none")
-}
-
-fn is_server(member: &MemberJson) -> bool {
-    tag(member, "role") == "consul"
 }
 
 fn tag<'a>(member: &'a MemberJson, name: &str) -> &'a str {

@@ -1,31 +1,33 @@
 //! Tables in the format of Consul's commands: left-aligned columns with two spaces between them.
 
+use quorate_base::types::join_with;
+
 use super::out::sanitize_line;
 
 /// Formats rows as a table, one line per row. Widths are in characters.
 pub(super) fn columns(rows: &[Vec<String>]) -> Vec<String> {
     let printed = |row: &Vec<String>| row.iter().map(|cell| sanitize_line(cell)).collect();
     let rows: Vec<Vec<String>> = rows.iter().map(printed).collect();
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..columns)
-        .map(|column| {
-            let cells = rows.iter().filter_map(|row| row.get(column));
-            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-        })
-        .collect();
+    let count = rows.iter().map(Vec::len).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..count).map(|column| width(&rows, column)).collect();
     rows.iter().map(|row| line(row, &widths)).collect()
+}
+
+/// The width of a column's widest cell.
+pub(super) fn width(rows: &[Vec<String>], column: usize) -> usize {
+    let cells = rows.iter().filter_map(|row| row.get(column));
+    cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
 }
 
 fn line(row: &[String], widths: &[usize]) -> String {
     let Some((last, cells)) = row.split_last() else {
         return String::new();
     };
-    let padded = cells.iter().zip(widths);
-    let mut line: Vec<String> = padded
-        .map(|(cell, width)| format!("{cell:<width$}"))
-        .collect();
-    line.push(last.clone());
-    line.join("  ")
+    let padded = cells
+        .iter()
+        .zip(widths)
+        .map(|(cell, width)| format!("{cell:<width$}  "));
+    join_with(padded, "") + last
 }
 
 #[cfg(test)]
