@@ -1,7 +1,7 @@
 //! The manifest, over every order of events. The product's own code makes the decisions.
 
 mod copies;
-#[path = "../../../src/backup/decide.rs"]
+#[path = "../../../src/backup/decide/mod.rs"]
 mod decide;
 #[expect(dead_code, reason = "the model computes no signatures")]
 #[path = "../../../src/backup/manifest.rs"]
