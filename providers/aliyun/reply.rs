@@ -78,21 +78,10 @@ struct Tag {
     tag_value: Option<String>,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Failure {
-    code: String,
-}
-
-fn code(reply: &Reply) -> String {
-    let failure = serde_json::from_slice::<Failure>(&reply.body);
-    failure.map_or_else(|_no_error| String::new(), |failure| failure.code)
-}
-
 /// Classifies a response by the error code in its body, because the HTTP status is too general.
 pub(super) fn classify(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
-    let code = code(reply);
+    let code = reply.field("/Code").unwrap_or_default();
     let begins = |known: &&str| code.starts_with(known);
     let rows: [(&[&str], Kind); 3] = [
         (&["Throttling"], Kind::Throttled),
@@ -114,7 +103,7 @@ pub(super) fn classify(reply: &Reply) -> Option<Kind> {
 
 /// Whether the response to a dry run reports that the request would be permitted.
 pub(super) fn is_permitted(reply: &Reply) -> bool {
-    code(reply) == "DryRunOperation"
+    reply.field("/Code").as_deref() == Some("DryRunOperation")
 }
 
 impl Machine {

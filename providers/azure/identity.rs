@@ -16,7 +16,6 @@ use crate::common::machine;
 use crate::{Call, FileError, Kind, Reply, ResolveError, Rest, Secret, judge_status};
 
 use super::keys::Cloud;
-use super::token;
 
 const GET_TOKEN: &str = "get a managed identity token";
 
@@ -152,7 +151,7 @@ async fn request(
             server.with_header("authorization", &key)
         }
     };
-    token::read(GET_TOKEN, &call(&server, url, &query)).await
+    call(&server, url, &query).access_token().await
 }
 
 fn call<'r>(server: &'r Rest<'_>, url: &Url, query: &[(&str, &str)]) -> Call<'r> {

@@ -10,8 +10,8 @@ use std::path::Path;
 
 use crate::{Kind, Reply, ResolveError, Rest, Secret, judge_status};
 
+use super::identity;
 use super::keys::Cloud;
-use super::{identity, token};
 
 const LOG_IN: &str = "log in";
 
@@ -72,8 +72,7 @@ async fn client_credentials(
         ("scope", &scope),
     ];
     form.extend_from_slice(proof);
-    let call = server.post(LOG_IN, &path).form(&form);
-    token::read(LOG_IN, &call).await
+    server.post(LOG_IN, &path).form(&form).access_token().await
 }
 
 async fn assertion(rest: &Rest<'_>, path: &str) -> Result<Secret, ResolveError> {

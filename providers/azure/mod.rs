@@ -26,7 +26,6 @@ mod sets;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
-mod token;
 mod transport;
 
 use std::collections::HashSet;

@@ -164,7 +164,7 @@ async fn refresh(user: &User, rest: &Rest<'_>) -> Result<Secret, ResolveError> {
         let cause = "the refresh token was rejected; log in again";
         return Err(error(Kind::Credentials).with("cause", cause));
     }
-    let token = metadata::parse_token(&reply).filter(|_| reply.status == 200);
+    let token = reply.access_token().filter(|_| reply.status == 200);
     token.ok_or_else(|| {
         error(Kind::Answer)
             .with("status", &reply.status.to_string())

@@ -4,8 +4,6 @@
 //! Requests do not use a proxy. A response is accepted only with Google's identifying header,
 //! because captive portals respond to requests for every host.
 
-use serde::Deserialize;
-
 use crate::common::machine::GOOGLE_VARIABLE;
 use crate::{Kind, Reply, ResolveError, Rest, Secret};
 
@@ -19,11 +17,6 @@ const TIMEOUT_DIVISOR: u32 = 3;
 
 const PROJECT: &str = "ask the metadata server for the project";
 const TOKEN: &str = "ask the metadata server for a token";
-
-#[derive(Debug, Deserialize)]
-struct Token {
-    access_token: String,
-}
 
 /// The project of the machine.
 pub(super) async fn project(rest: &Rest<'_>) -> Result<String, ResolveError> {
@@ -43,13 +36,8 @@ pub(super) async fn project(rest: &Rest<'_>) -> Result<String, ResolveError> {
 pub(super) async fn token(rest: &Rest<'_>) -> Result<Secret, ResolveError> {
     let path = "computeMetadata/v1/instance/service-accounts/default/token";
     let reply = request(rest, TOKEN, path).await?;
-    parse_token(&reply).ok_or_else(|| rest.error(Kind::Answer, TOKEN).with("reply", "no token"))
-}
-
-/// Parses an OAuth token response. A parse error is discarded, because it could quote the token.
-pub(super) fn parse_token(reply: &Reply) -> Option<Secret> {
-    let Token { access_token } = serde_json::from_slice(&reply.body).ok()?;
-    (!access_token.is_empty()).then(|| Secret::new(access_token))
+    let token = reply.access_token();
+    token.ok_or_else(|| rest.malformed(TOKEN, "no token"))
 }
 
 async fn request(

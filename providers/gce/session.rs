@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 
@@ -113,32 +112,13 @@ impl<'a> Session<'a> {
     }
 }
 
-#[derive(Debug, Deserialize)]
-struct Failure {
-    error: Details,
-}
-
-#[derive(Debug, Deserialize)]
-struct Details {
-    #[serde(default)]
-    errors: Vec<Detail>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Detail {
-    #[serde(default)]
-    reason: String,
-}
-
 /// Classifies a response. The API uses status 403 for an exceeded quota, and 400 for a wrong filter
 /// (<https://cloud.google.com/compute/docs/troubleshooting/troubleshooting-api-errors>, accessed in
 /// 2026).
 fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
-    let failure: Option<Failure> = serde_json::from_slice(&reply.body).ok();
-    let reasons = failure.map_or_default(|failure| failure.error.errors);
-    let reason = reasons.first().map_or("", |detail| detail.reason.as_str());
-    match (reply.status, reason) {
+    let reason = reply.field("/error/errors/0/reason").unwrap_or_default();
+    match (reply.status, reason.as_str()) {
         (
             403 | 429,
             "rateLimitExceeded" | "userRateLimitExceeded" | "quotaExceeded" | "dailyLimitExceeded",

@@ -52,16 +52,6 @@ struct Server {
     cancelled: bool,
 }
 
-#[derive(Debug, Deserialize)]
-struct Refusal {
-    error: Reason,
-}
-
-#[derive(Debug, Deserialize)]
-struct Reason {
-    code: String,
-}
-
 /// Adds the dedicated servers of an account.
 pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = Rest::open(lookup, ENDPOINT).await?;
@@ -74,7 +64,7 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     let call = rest.get(OPERATION, "server");
     let reply = call.exchange().await?;
     // Treat this error as an empty list: Robot returns it for an account without servers.
-    if reply.status == 404 && code(&reply).as_deref() == Some("SERVER_NOT_FOUND") {
+    if reply.status == 404 && reply.field("/error/code").as_deref() == Some("SERVER_NOT_FOUND") {
         return Ok(());
     }
     let list: Vec<Entry> = call.parse(&call.accept(reply)?)?;
@@ -88,16 +78,10 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
 /// Classifies a response. The service reports throttling with status 403, so check the error code
 /// in the body.
 fn judge(reply: &Reply) -> Option<Kind> {
-    match code(reply).as_deref() {
+    match reply.field("/error/code").as_deref() {
         Some("RATE_LIMIT_EXCEEDED") => Some(Kind::Throttled),
         _ => judge_status(reply),
     }
-}
-
-/// The service's error code.
-fn code(reply: &Reply) -> Option<String> {
-    let refusal: Refusal = serde_json::from_slice(&reply.body).ok()?;
-    Some(refusal.error.code)
 }
 
 impl Server {

@@ -116,7 +116,7 @@ async fn token(iam: &Rest<'_>) -> Result<Secret, ResolveError> {
         ("apikey", key.reveal()),
     ];
     let call = iam.post("log in", "identity/token").form(&form);
-    Ok(Secret::new(call.json::<reply::Token>().await?.access_token))
+    call.access_token().await
 }
 
 async fn list<T: DeserializeOwned>(

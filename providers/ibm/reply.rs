@@ -17,11 +17,6 @@ pub(super) const STATES: States = States {
     ended: &["deleting"],
 };
 
-#[derive(Deserialize)]
-pub(super) struct Token {
-    pub(super) access_token: String,
-}
-
 #[derive(Debug, Deserialize)]
 pub(super) struct Page<T> {
     #[serde(alias = "instance_groups", alias = "memberships")]

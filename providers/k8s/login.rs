@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use serde_json::Value;
 
 use super::credentials::{Login, failed};
 use super::kubeconfig::{self, Chosen, Cluster, File, User};
@@ -58,12 +57,8 @@ pub(super) async fn open<'a>(
 /// Maps a response to an error kind. Kubernetes reports an invalid selector with status 400 and the
 /// reason `BadRequest`. A 400 without that reason comes from some other server.
 fn classify(reply: &Reply) -> Option<Kind> {
-    let is_bad = || {
-        let body: Value = serde_json::from_slice(&reply.body).ok()?;
-        Some(body.pointer("/reason")?.as_str()? == "BadRequest")
-    };
     match reply.status {
-        400 if is_bad() == Some(true) => Some(Kind::Query),
+        400 if reply.field("/reason").as_deref() == Some("BadRequest") => Some(Kind::Query),
         _ => judge_status(reply),
     }
 }

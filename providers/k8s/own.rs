@@ -150,8 +150,7 @@ async fn state_in_this_cluster(rest: &Rest<'_>, machine: &MachineId) -> MachineA
     let call = rest.get(GET_POD, &path(namespace, name));
     let reply = call.exchange().await?;
     // A proxy in front of the API may answer 404 too, but not with this reason.
-    let status: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
-    if reply.status == 404 && status.get("reason").is_some_and(|it| it == "NotFound") {
+    if reply.status == 404 && reply.field("/reason").as_deref() == Some("NotFound") {
         return Ok(MachineState::by_name(machine, None));
     }
     let pod: Object = call.parse(&call.accept(reply)?)?;

@@ -55,17 +55,11 @@ pub(super) struct Vnic {
     subnet_id: Option<String>,
 }
 
-#[derive(Debug, Deserialize)]
-struct Failure {
-    code: String,
-}
-
 /// Returns the kind of error in a response, or `None` for success. Oracle reports a missing
 /// permission as `NotAuthorizedOrNotFound`, so that code counts as "permission denied".
 pub(super) fn classify(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
-    let failure = serde_json::from_slice::<Failure>(&reply.body);
-    let is_denied = failure.is_ok_and(|failure| failure.code == "NotAuthorizedOrNotFound");
+    let is_denied = reply.field("/code").as_deref() == Some("NotAuthorizedOrNotFound");
     Some(if is_denied { Kind::Denied } else { by_status })
 }
 

@@ -79,25 +79,12 @@ struct Tag {
     value: String,
 }
 
-#[derive(Debug, Deserialize)]
-struct Failure {
-    #[serde(rename = "Error")]
-    error: ApiError,
-}
-
-#[derive(Debug, Deserialize)]
-struct ApiError {
-    #[serde(rename = "Code")]
-    code: String,
-}
-
 /// Classifies a response. The API reports errors in the body, with HTTP status 200.
 pub(super) fn classify(reply: &crate::Reply) -> Option<Kind> {
     if let Some(kind) = judge_status(reply) {
         return Some(kind);
     }
-    let failure: Envelope<Failure> = serde_json::from_slice(&reply.body).ok()?;
-    let code = failure.response.error.code;
+    let code = reply.field("/Response/Error/Code")?;
     let begins = |known: &str| code.starts_with(known);
     Some(
         if begins("AuthFailure.UnauthorizedOperation") || begins("UnauthorizedOperation") {

@@ -53,11 +53,6 @@ struct Ip {
     ip_address: String,
 }
 
-#[derive(Debug, Deserialize)]
-struct Failure {
-    error_type: String,
-}
-
 /// Returns the ids of the virtual machines in `tagged`. Skips other tagged objects, such as hosts
 /// and folders.
 pub(super) fn machines(tagged: Vec<Tagged>) -> Vec<String> {
@@ -70,8 +65,7 @@ pub(super) fn machines(tagged: Vec<Tagged>) -> Vec<String> {
 /// in the body means that `VMware` Tools is not running. That response is not treated as an error,
 /// because a retry would not help.
 pub(super) fn classify_guest(reply: &Reply) -> Option<Kind> {
-    let failure = serde_json::from_slice::<Failure>(&reply.body);
-    let lacks_tools = failure.is_ok_and(|failure| failure.error_type == "SERVICE_UNAVAILABLE");
+    let lacks_tools = reply.field("/error_type").as_deref() == Some("SERVICE_UNAVAILABLE");
     if reply.status == 503 && lacks_tools {
         return None;
     }

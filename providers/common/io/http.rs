@@ -8,8 +8,10 @@ use std::sync::Arc;
 
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Url};
+use serde_json::Value;
 
 use super::BoxFuture;
+use crate::Secret;
 
 /// Sends requests.
 pub trait Http: fmt::Debug + Send + Sync {
@@ -119,6 +121,18 @@ impl Reply {
     /// The text of a header; `None` if it is absent or not text.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
+    }
+
+    /// Returns the string that a JSON pointer, such as `/error/code`, selects in the body.
+    pub(crate) fn field(&self, pointer: &str) -> Option<String> {
+        let body: Value = serde_json::from_slice(&self.body).ok()?;
+        body.pointer(pointer)?.as_str().map(str::to_owned)
+    }
+
+    /// Returns the token in the response to a login.
+    pub(crate) fn access_token(&self) -> Option<Secret> {
+        let token = self.field("/access_token")?;
+        (!token.is_empty()).then(|| Secret::new(token))
     }
 }
 

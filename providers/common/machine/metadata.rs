@@ -9,7 +9,6 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use reqwest::Method;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -39,12 +38,6 @@ const TOKEN_SECONDS: &str = "300";
 
 /// The version of IBM's metadata API.
 const IBM_VERSION: &str = "2025-08-26";
-
-/// A token as IBM issues it.
-#[derive(Deserialize)]
-struct Issued {
-    access_token: String,
-}
 
 /// The metadata service, with its token.
 #[derive(Debug, Clone)]
@@ -154,11 +147,8 @@ impl<'a> Metadata<'a> {
             .call(method, OPERATION, path)
             .query("version", IBM_VERSION);
         let call = call.header("metadata-flavor", "ibm").body(&json!({}))?;
-        let issued: Issued = call
-            .json()
-            .await
-            .map_err(|error| explain(error, self.cloud))?;
-        Ok(Secret::new(issued.access_token))
+        let token = call.access_token().await;
+        token.map_err(|error| explain(error, self.cloud))
     }
 
     /// Fetches this machine's id. Supports AWS, Alibaba, Tencent, IBM, Exoscale and Hetzner.

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Rest, attempt, lenient};
 use crate::common::io::Reply;
-use crate::{Kind, ResolveError};
+use crate::{Kind, ResolveError, Secret};
 
 /// If the API rejects a signed request and the local clock is off by more than this, the request is
 /// signed again with the server's time. Vendors tolerate a skew of five minutes or more. Amazon's
@@ -132,6 +132,12 @@ impl<'r> Call<'r> {
     pub async fn json<T: DeserializeOwned>(&self) -> Result<T, ResolveError> {
         let reply = self.send().await?;
         self.parse(&reply)
+    }
+
+    /// Sends a login request, and returns the access token of its response.
+    pub(crate) async fn access_token(&self) -> Result<Secret, ResolveError> {
+        let token = self.send().await?.access_token();
+        token.ok_or_else(|| self.rest.malformed(self.operation, "no token"))
     }
 
     /// Parses a response as JSON. In the records of a list, a field that is `null` counts as absent.

@@ -88,7 +88,7 @@ impl Call<'_> {
             operation: self.operation,
             path: self.url.path(),
             code: &code(&reply.body).unwrap_or_default(),
-            body: &reply.body,
+            reply,
         };
         if kind == Kind::Denied
             && let Some(remedy) = denial.remedy()

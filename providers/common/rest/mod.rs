@@ -280,6 +280,11 @@ impl<'a> Rest<'a> {
         self.lookup.error(kind, operation)
     }
 
+    /// Returns the error for a response that does not have the form of the API.
+    pub(crate) fn malformed(&self, operation: &'static str, what: &str) -> ResolveError {
+        self.error(Kind::Answer, operation).with("reply", what)
+    }
+
     /// Builds the "permission denied" error to report when an unfiltered list of machines is empty.
     /// Some APIs do not report a missing permission. They just omit the machines that the token may
     /// not read.

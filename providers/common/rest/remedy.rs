@@ -2,7 +2,7 @@
 //!
 //! The permission follows from the request and the vendor's error code. This module does no I/O.
 
-use serde_json::Value;
+use crate::Reply;
 
 /// A request that the API has refused for lack of a right.
 #[derive(Clone, Copy)]
@@ -12,7 +12,7 @@ pub(super) struct Denial<'a> {
     /// The path of the request's URL.
     pub(super) path: &'a str,
     pub(super) code: &'a str,
-    pub(super) body: &'a [u8],
+    pub(super) reply: &'a Reply,
 }
 
 impl Denial<'_> {
@@ -75,7 +75,7 @@ impl Denial<'_> {
             .operation
             .replace("aggregatedList", "list")
             .replace("listManagedInstances", "get");
-        match self.field("/error/errors/0/reason")?.as_str() {
+        match self.reply.field("/error/errors/0/reason")?.as_str() {
             "forbidden" => Some(format!(
                 "Grant `compute.{permission}` in the project {project} to the agent's service account."
             )),
@@ -90,7 +90,8 @@ impl Denial<'_> {
     }
 
     fn of_kubernetes(self, path: &[&str]) -> Option<String> {
-        self.field("/reason")
+        self.reply
+            .field("/reason")
             .filter(|reason| reason == "Forbidden")?;
         let (role, path) = match path {
             ["namespaces", name, rest @ ..] => (format!("a Role in the namespace {name}"), rest),
@@ -107,14 +108,9 @@ impl Denial<'_> {
         ))
     }
 
-    fn field(self, pointer: &str) -> Option<String> {
-        let body: Value = serde_json::from_slice(self.body).ok()?;
-        body.pointer(pointer)?.as_str().map(str::to_owned)
-    }
-
     /// The caller's name, which only the vendor's message has. It is shown, and decides nothing.
     fn name_after(&self, marker: &str) -> Option<&str> {
-        let (_, rest) = str::from_utf8(self.body).ok()?.split_once(marker)?;
+        let (_, rest) = str::from_utf8(&self.reply.body).ok()?.split_once(marker)?;
         let ends_name =
             |letter: char| !letter.is_ascii_alphanumeric() && !"+=,.@_-:".contains(letter);
         rest.split(ends_name).next().filter(|name| !name.is_empty())
