@@ -6,7 +6,7 @@
 
 use serde::Deserialize;
 
-use crate::{Kind, MachineId, Place, ResolveError};
+use crate::{MachineId, Place, ResolveError};
 
 use super::transport::Transport;
 
@@ -66,10 +66,8 @@ pub(super) async fn place(transport: &Transport) -> Result<Option<Place>, Resolv
     let rest = transport.rest(&base).await?.direct();
     let rest = rest.within(transport.left() / TIMEOUT_DIVISOR);
     let task: Task = rest.get(OPERATION, "task").json().await?;
-    let Some(arn) = Arn::parse(&task.arn) else {
-        let error = rest.error(Kind::Answer, OPERATION);
-        return Err(error.with("reply", "no ARN with a region"));
-    };
+    let arn =
+        Arn::parse(&task.arn).ok_or_else(|| rest.malformed(OPERATION, "no ARN with a region"))?;
     Ok(Some(Place {
         region: arn.region.to_owned(),
         machine: MachineId {

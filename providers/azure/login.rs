@@ -6,17 +6,12 @@
 //! accessed in 2026. The `ARM_` variables are go-discover's, and the `AZURE_` variables are
 //! Microsoft's. As in go-discover, an incomplete set of tenant, client and secret is ignored.
 
-use std::path::Path;
-
 use crate::{Kind, Reply, ResolveError, Rest, Secret, judge_status};
 
 use super::identity;
 use super::keys::Cloud;
 
 const LOG_IN: &str = "log in";
-
-/// Maximum size of a token file. A workload identity token is about 2 KiB.
-const FILE_BYTES_MAX: usize = 64 << 10;
 
 /// Fetches a new access token for the Resource Manager API of `cloud`.
 pub(super) async fn token(rest: &Rest<'_>, cloud: Cloud) -> Result<Secret, ResolveError> {
@@ -38,7 +33,9 @@ pub(super) async fn token(rest: &Rest<'_>, cloud: Cloud) -> Result<Secret, Resol
     let (tenant, client) = (own_tenant.or(tenant), own_client.or(client));
     match (tenant, client, variable("AZURE_FEDERATED_TOKEN_FILE")) {
         (Some(tenant), Some(client), Some(file)) => {
-            let assertion = assertion(rest, &file).await?;
+            let assertion = lookup
+                .secret_file("AZURE_FEDERATED_TOKEN_FILE", &file)
+                .await?;
             let kind = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
             let form = [
                 ("client_assertion_type", kind),
@@ -73,21 +70,6 @@ async fn client_credentials(
     ];
     form.extend_from_slice(proof);
     server.post(LOG_IN, &path).form(&form).access_token().await
-}
-
-async fn assertion(rest: &Rest<'_>, path: &str) -> Result<Secret, ResolveError> {
-    let error = || {
-        rest.error(Kind::Credentials, "read the token file")
-            .with("file", path)
-    };
-    let files = rest.lookup().io.files();
-    let file = files.read(Path::new(path), FILE_BYTES_MAX).await;
-    let file = file.map_err(|cause| error().with_source(cause))?;
-    let text = String::from_utf8(file.bytes).unwrap_or_default();
-    if text.trim().is_empty() {
-        return Err(error().with("cause", "the file is empty or not text"));
-    }
-    Ok(Secret::new(text.trim()))
 }
 
 /// Classifies a response. A rejected login has status 400 or 401, depending on what is wrong.

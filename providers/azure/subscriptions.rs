@@ -64,9 +64,7 @@ async fn from_metadata(rest: &Rest<'_>) -> Result<String, ResolveError> {
     })?;
     let text = String::from_utf8(reply.body).unwrap_or_default();
     match text.trim() {
-        "" => Err(rest
-            .error(Kind::Answer, FIND)
-            .with("reply", "with an empty body")),
+        "" => Err(rest.malformed(FIND, "with an empty body")),
         id => Ok(id.to_owned()),
     }
 }

@@ -203,6 +203,12 @@ impl Lookup<'_> {
         ResolveError::new(kind, self.query.provider(), operation)
     }
 
+    /// Returns the error for a lookup that has nothing to log in with.
+    pub(crate) fn no_credentials(&self, cause: &str) -> ResolveError {
+        let error = self.error(Kind::Credentials, "find the credentials");
+        error.with("cause", cause)
+    }
+
     /// The value of `key` in the query. Falls back to the environment variable that the provider
     /// defines for that key, if any.
     pub fn value(&self, key: &str) -> Option<String> {
@@ -262,8 +268,7 @@ impl Lookup<'_> {
         if self.is_foreign(key, owner) {
             let cause =
                 format!("no `{key}` or `{key}_file`; the environment has another `{owner}`");
-            let error = self.error(Kind::Credentials, "find the credentials");
-            return Err(error.with("cause", &cause));
+            return Err(self.no_credentials(&cause));
         }
         self.needed_secret(key).await
     }
@@ -296,8 +301,7 @@ impl Lookup<'_> {
         }
         let variable = self.query.key(key).and_then(|key| key.variable);
         let variable = variable.map_or_else(String::new, |name| format!(" or {name}"));
-        let error = self.error(Kind::Credentials, "find the credentials");
-        Err(error.with("cause", &format!("no `{key}`, `{key}_file`{variable}")))
+        Err(self.no_credentials(&format!("no `{key}`, `{key}_file`{variable}")))
     }
 
     /// Reads a secret from the file at `path`. `key` is the option, such as `token_file`, that

@@ -149,11 +149,9 @@ fn add(
     list: impl Iterator<Item = Result<crate::Instance, String>>,
     seen: &mut Seen,
 ) {
+    let malformed = |why: String| rest.malformed(operation, &format!("the list {why}"));
     for entry in list {
-        seen.add_record(entry.map_err(|why| {
-            let error = rest.error(Kind::Answer, operation);
-            error.with("reply", &format!("the list {why}"))
-        }));
+        seen.add_record(entry.map_err(malformed));
     }
 }
 

@@ -115,10 +115,8 @@ async fn read_zone(rest: &Rest<'_>, zone: &str, seen: &mut Seen) -> Result<(), R
 }
 
 async fn signer(lookup: Lookup<'_>) -> Result<sign::Exo2, ResolveError> {
-    let key = lookup.value("api_key").ok_or_else(|| {
-        let error = lookup.error(Kind::Credentials, "find the credentials");
-        error.with("cause", "no `api_key` or EXOSCALE_API_KEY")
-    })?;
+    let missing = || lookup.no_credentials("no `api_key` or EXOSCALE_API_KEY");
+    let key = lookup.value("api_key").ok_or_else(missing)?;
     let secret = lookup.needed_secret_of("api_secret", "api_key").await?;
     Ok(sign::Exo2 { key, secret })
 }

@@ -95,7 +95,7 @@ async fn add(
     members: &mut Members,
 ) -> Result<(), ResolveError> {
     let rest = session.rest();
-    let invalid = |what: &str| rest.error(Kind::Answer, LIST).with("reply", what);
+    let invalid = |what: &str| rest.malformed(LIST, what);
     let place = match scope.split_once('/') {
         Some((kind @ ("zones" | "regions"), name)) => format!("{kind}/{}", escape(name)),
         _ => return Err(invalid("a group that is in no zone or region")),

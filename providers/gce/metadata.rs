@@ -25,9 +25,7 @@ pub(super) async fn project(rest: &Rest<'_>) -> Result<String, ResolveError> {
     let project = text.trim();
     let is_letter = |c: char| c.is_ascii_alphanumeric() || "-.:".contains(c);
     if project.is_empty() || project.len() > PROJECT_CHARS_MAX || !project.chars().all(is_letter) {
-        return Err(rest
-            .error(Kind::Answer, PROJECT)
-            .with("reply", "no project id"));
+        return Err(rest.malformed(PROJECT, "no project id"));
     }
     Ok(project.to_owned())
 }

@@ -51,10 +51,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         call = call.query(&name, &value);
     }
     let list: Vec<Entry> = call.header("accept", "application/json").json().await?;
-    let instances = list::instances(list, OPERATION).map_err(|why| {
-        let error = rest.error(Kind::Answer, OPERATION);
-        error.with("reply", &format!("the list {why}"))
-    })?;
+    let malformed = |why| rest.malformed(OPERATION, &format!("the list {why}"));
+    let instances = list::instances(list, OPERATION).map_err(malformed)?;
     seen.instances.extend(instances);
     Ok(())
 }

@@ -58,7 +58,7 @@ struct Realm {
 /// compartment (Oracle's resource group) in which to look for instances.
 pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), ResolveError> {
     let rest = Rest::open(lookup, &format!("https://iaas.{DOMAIN}")).await?;
-    let missing = |cause: &str| rest.error(Kind::Credentials, LOG_IN).with("cause", cause);
+    let missing = |cause: &str| lookup.no_credentials(cause);
     let profile = profile(lookup).await?;
     let of_profile = |key: &str| profile.as_ref().and_then(|all| all.get(key).cloned());
     let mut region = lookup.query.value("region").map(str::to_owned);
@@ -173,7 +173,7 @@ fn section(file: &Ini, wanted: &str) -> Option<BTreeMap<String, String>> {
 /// Creates a request signer for an Oracle Cloud user. `profile` is a section of Oracle's
 /// configuration file, and points to the user's private key.
 async fn user(lookup: Lookup<'_>, profile: &BTreeMap<String, String>) -> Result<Rsa, ResolveError> {
-    let failed = |cause| ResolveError::new(Kind::Credentials, NAME, LOG_IN).with("cause", cause);
+    let failed = |cause| lookup.no_credentials(cause);
     let value = |key| profile.get(key).filter(|value| !value.is_empty());
     let parts = ["tenancy", "user", "fingerprint", "key_file"].map(value);
     let [Some(tenancy), Some(user), Some(fingerprint), Some(path)] = parts else {

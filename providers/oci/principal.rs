@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::sign::{self, Rsa};
 use crate::common::machine::Metadata;
-use crate::{Kind, ResolveError, Rest};
+use crate::{ResolveError, Rest};
 
 const LOG_IN: &str = "log in as the instance";
 
@@ -38,7 +38,7 @@ pub(super) async fn log_in(
     server: &Rest<'_>,
     metadata: &Metadata<'_>,
 ) -> Result<Rsa, ResolveError> {
-    let invalid = |what: &str| server.error(Kind::Answer, LOG_IN).with("reply", what);
+    let invalid = |what: &str| server.malformed(LOG_IN, what);
     let read = async |name: &str| {
         let found = metadata
             .bytes(&format!("opc/v2/identity/{name}.pem"))

@@ -95,10 +95,8 @@ pub(super) async fn compute(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError
     let call = rest.post(LOG_IN, path).body(&json!({"auth": auth}))?;
     let reply = call.send().await?;
     let issued: Issued = call.parse(&reply)?;
-    let Some(token) = reply.header("x-subject-token").map(Secret::new) else {
-        let error = rest.error(Kind::Answer, LOG_IN);
-        return Err(error.with("reply", "no token in the header"));
-    };
+    let token = reply.header("x-subject-token").map(Secret::new);
+    let token = token.ok_or_else(|| rest.malformed(LOG_IN, "no token in the header"))?;
     if let Some(project) = issued.token.project.as_ref().filter(|_| scope.is_none()) {
         check_project(lookup, project)?;
     }

@@ -4,7 +4,7 @@
 use serde::Deserialize;
 
 use super::{Cloud, Metadata};
-use crate::{Kind, ResolveError, Rest, Secret};
+use crate::{ResolveError, Rest, Secret};
 
 /// An access key. Temporary keys also have a session token.
 #[derive(Debug, Clone)]
@@ -52,11 +52,8 @@ impl Account {
         {
             pair = role(&metadata, roles(cloud)).await?;
         }
-        let pair = pair.ok_or_else(|| {
-            let cause = "no `access_key_id` with `access_key_secret`, and this machine has no role";
-            rest.error(Kind::Credentials, "find the credentials")
-                .with("cause", cause)
-        })?;
+        let cause = "no `access_key_id` with `access_key_secret`, and this machine has no role";
+        let pair = pair.ok_or_else(|| rest.lookup().no_credentials(cause))?;
         let region = super::region(rest, cloud, "region").await?;
         Ok(Self { region, pair })
     }
@@ -75,10 +72,7 @@ async fn pair(rest: &Rest<'_>) -> Result<Option<KeyPair>, ResolveError> {
             token: lookup.secret_of("security_token", "access_key_id").await?,
         })),
         (None, None) => Ok(None),
-        _ => Err(rest.error(Kind::Credentials, "find the credentials").with(
-            "cause",
-            "`access_key_id` and `access_key_secret` go together",
-        )),
+        _ => Err(lookup.no_credentials("`access_key_id` and `access_key_secret` go together")),
     }
 }
 

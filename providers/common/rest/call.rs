@@ -146,10 +146,7 @@ impl<'r> Call<'r> {
     /// # Errors
     /// [`Kind::Answer`] for an empty body, a web page, or JSON with an unexpected structure.
     pub fn parse<T: DeserializeOwned>(&self, reply: &Reply) -> Result<T, ResolveError> {
-        let invalid = |what: &str| {
-            let error = self.rest.error(Kind::Answer, self.operation);
-            error.with("reply", &self.rest.scrub(what))
-        };
+        let invalid = |what: &str| self.rest.malformed(self.operation, &self.rest.scrub(what));
         if reply.body.trim_ascii().is_empty() {
             return Err(invalid("with an empty body"));
         }

@@ -7,7 +7,7 @@ use reqwest::{Method, Url};
 use serde::de::DeserializeOwned;
 
 use super::{Call, Rest};
-use crate::{Kind, ResolveError};
+use crate::ResolveError;
 
 /// Pagination state of one list. To detect loops, it remembers the cursors seen so far.
 #[derive(Debug)]
@@ -30,16 +30,17 @@ impl<'r> Pages<'r> {
     /// Records the token, number or link of the next page. Call it before requesting that page.
     ///
     /// # Errors
-    /// [`Kind::Answer`] if the cursor was seen before, or there are more pages than the limit.
+    /// [`Kind::Answer`](crate::Kind::Answer) if the cursor was seen before, or there are more pages
+    /// than the limit.
     pub fn turn(&mut self, cursor: &str) -> Result<(), ResolveError> {
-        let error = || self.rest.error(Kind::Answer, self.operation);
+        let malformed = |what| self.rest.malformed(self.operation, what);
         if !self.seen.insert(cursor.to_owned()) {
-            return Err(error().with("reply", "the pagination loops back to an earlier page"));
+            return Err(malformed("the pagination loops back to an earlier page"));
         }
         // The first page has no cursor, so the page about to be fetched is number `seen.len() + 1`.
         let pages_max = self.rest.lookup().limits.pages;
         if self.seen.len() >= pages_max {
-            let error = error().with("reply", "more pages than the limit");
+            let error = malformed("more pages than the limit");
             return Err(error.with("limit", &pages_max.to_string()));
         }
         Ok(())
@@ -48,14 +49,14 @@ impl<'r> Pages<'r> {
     /// Builds the request for the next page from `link`, which may be absolute or relative.
     ///
     /// # Errors
-    /// Like [`Pages::turn`], and [`Kind::Answer`] if the link leads to another server, which must
-    /// not get the credentials.
+    /// Like [`Pages::turn`], and [`Kind::Answer`](crate::Kind::Answer) if the link leads to another
+    /// server, which must not get the credentials.
     pub fn follow(&mut self, link: &str) -> Result<Call<'r>, ResolveError> {
         let url = self.rest.base().join(link).ok();
         let url = url.filter(|url| is_same_server(url, self.rest.base()));
         let Some(url) = url else {
-            let error = self.rest.error(Kind::Answer, self.operation);
-            return Err(error.with("reply", "the link to the next page leads to another server"));
+            let what = "the link to the next page leads to another server";
+            return Err(self.rest.malformed(self.operation, what));
         };
         self.turn(url.as_str())?;
         Ok(Call::new(self.rest, Method::GET, self.operation, url))
