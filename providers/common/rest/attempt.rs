@@ -134,12 +134,7 @@ async fn follow_redirects(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)
     for _redirect in 0..=REDIRECTS_MAX {
         // A provider may have taken the refusal for a gap, and gone on to its next zone.
         lookup.check_size().map_err(|error| (error, false))?;
-        let (http, request) = (lookup.io.http(), request(call, url.clone()));
-        let sent = match (&call.rest.socket, &call.rest.server_name) {
-            (Some(path), _) => http.send_to_socket(request, path),
-            (None, Some(name)) => http.send_with_server_name(request, name),
-            (None, None) => http.send(request),
-        };
+        let sent = lookup.io.http().send(request(call, url.clone()));
         let reply = sent.await.map_err(|error| failed(call, error))?;
         lookup
             .count_bytes(reply.body.len())
@@ -198,7 +193,7 @@ fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
         HttpError::Shut => (Kind::Internal, false),
     };
     let mut failed = call.rest.error(kind, call.operation);
-    if let (HttpError::Connect { .. }, None) = (&error, &call.rest.socket) {
+    if let (HttpError::Connect { .. }, None) = (&error, &call.rest.route.socket) {
         failed = failed.with("host", call.url.host_str().unwrap_or_default());
     }
     (failed.with_source(error), is_retryable)
