@@ -6,10 +6,10 @@ use std::time::Duration;
 use reqwest::{Method, Url};
 
 use super::Call;
-use super::classify::{is_transient, pause};
+use super::classify::is_transient;
 use super::pages::is_same_server;
 use crate::common::io::{HttpError, Reply, Request};
-use crate::{Kind, ResolveError};
+use crate::{Kind, ResolveError, Retry};
 
 /// Maximum number of attempts per API call. The goal is to survive four failures in a row: two
 /// throttled responses, a 5xx and a connection reset. That takes five attempts, and the sixth is a
@@ -43,11 +43,11 @@ const RETRY_ROOM: Duration = Duration::from_millis(500);
 /// Maximum number of redirects followed in one attempt.
 const REDIRECTS_MAX: usize = 3;
 
-/// A failed attempt that may be retried.
-struct TransientFailure {
-    error: ResolveError,
-    /// The retry delay that the API requested, if any.
-    pause: Option<Duration>,
+/// A failed attempt.
+enum Failure {
+    /// Another attempt may succeed.
+    Transient(ResolveError),
+    Permanent(ResolveError),
 }
 
 /// Sends the call, and retries transient failures until the attempts or the time run out.
@@ -56,43 +56,43 @@ pub(super) async fn with_retries(call: &Call<'_>) -> Result<Reply, ResolveError>
     let mut attempt = 0;
     loop {
         attempt += 1;
-        let failure = match once(call).await {
-            Ok(outcome) => return outcome,
-            Err(failure) => failure,
+        let error = match once(call).await {
+            Ok(reply) => return Ok(reply),
+            Err(Failure::Permanent(error)) => return Err(error),
+            Err(Failure::Transient(error)) => error,
         };
-        let is_throttled = failure.error.kind() == Kind::Throttled;
+        let is_throttled = error.kind() == Kind::Throttled;
         if is_throttled {
             call.rest.lookup.io.throttled();
         }
         let left = call.rest.until.saturating_sub(clock.elapsed());
-        let pause = failure.pause(attempt, left, clock.chance());
+        let pause = delay(&error, attempt, left, clock.chance());
         let is_too_late = left.saturating_sub(pause) < RETRY_ROOM;
         let is_left_to_caller = is_throttled && (call.rest.lookup.io.is_paced || is_too_late);
         if attempt >= ATTEMPTS_MAX || pause >= left || is_left_to_caller {
-            return Err(failure.error.with("tries", &attempt.to_string()));
+            return Err(error.with("tries", &attempt.to_string()));
         }
         clock.sleep(pause).await;
     }
 }
 
-impl TransientFailure {
-    /// Returns the delay before the next attempt. If the API requested a delay, the result is at
-    /// least that long. `left` is the time until the deadline, and `chance` is a random number from
-    /// 0 to 1.
-    fn pause(&self, attempt: u32, left: Duration, chance: f64) -> Duration {
-        let chance = chance.clamp(0.0, 1.0);
-        let backoff = doubled(BACKOFF_INITIAL, attempt).min(BACKOFF_MAX);
-        let least = self
-            .pause
-            .unwrap_or_else(|| backoff.mul_f64(0.5 + chance / 2.0));
-        if self.error.kind() != Kind::Throttled {
-            return least;
-        }
-        // Spend at most half of the remaining time on jitter, so that the retry has time to run.
-        let room = left.saturating_sub(least) / 2;
-        let spread = doubled(JITTER_INITIAL, attempt).min(room);
-        least.saturating_add(spread.mul_f64(chance))
+/// Returns the delay before the next attempt. If the API requested a delay, the result is at
+/// least that long. `left` is the time until the deadline, and `chance` is a random number from
+/// 0 to 1.
+fn delay(error: &ResolveError, attempt: u32, left: Duration, chance: f64) -> Duration {
+    let chance = chance.clamp(0.0, 1.0);
+    let backoff = doubled(BACKOFF_INITIAL, attempt).min(BACKOFF_MAX);
+    let least = match error.retry() {
+        Retry::After(requested) => requested,
+        Retry::Backoff | Retry::Never => backoff.mul_f64(0.5 + chance / 2.0),
+    };
+    if error.kind() != Kind::Throttled {
+        return least;
     }
+    // Spend at most half of the remaining time on jitter, so that the retry has time to run.
+    let room = left.saturating_sub(least) / 2;
+    let spread = doubled(JITTER_INITIAL, attempt).min(room);
+    least.saturating_add(spread.mul_f64(chance))
 }
 
 /// Exponential backoff: `first` for attempt 1, and twice as long for each further attempt.
@@ -100,69 +100,50 @@ pub(crate) fn doubled(first: Duration, attempt: u32) -> Duration {
     first.saturating_mul(1 << attempt.saturating_sub(1).min(16))
 }
 
-/// Sends the call once. `Err` is a transient failure that may be retried. `Ok` holds the final
-/// outcome, which is either a response or a permanent error.
-async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, TransientFailure> {
+/// Sends the call once. A response that reports a permanent error is returned as it is.
+async fn once(call: &Call<'_>) -> Result<Reply, Failure> {
     let lookup = call.rest.lookup;
     let left = call.rest.until.saturating_sub(lookup.io.clock().elapsed());
     let time = left.min(lookup.limits.deadline / ATTEMPT_TIMEOUT_DIVISOR);
-    let without_pause = |error| TransientFailure { error, pause: None };
-    let reply = match tokio::time::timeout(time, follow_redirects(call)).await {
-        Err(_elapsed) => {
-            let error = call.rest.error(Kind::Timeout, call.operation);
-            return Err(without_pause(
-                error.with("timeout per attempt", &format!("{time:?}")),
-            ));
-        }
-        Ok(Err((error, true))) => return Err(without_pause(error)),
-        Ok(Err((error, false))) => return Ok(Err(error)),
-        Ok(Ok(reply)) => reply,
-    };
+    let outcome = tokio::time::timeout(time, follow_redirects(call)).await;
+    let reply = outcome.map_err(|_elapsed| {
+        let error = call.rest.error(Kind::Timeout, call.operation);
+        Failure::Transient(error.with("timeout per attempt", &format!("{time:?}")))
+    })??;
     match (call.rest.judge)(&reply).filter(|kind| is_transient(*kind)) {
-        None => Ok(Ok(reply)),
-        Some(kind) => Err(TransientFailure {
-            error: call.refused(kind, &reply),
-            pause: pause(&reply, lookup.io.clock().now()),
-        }),
+        None => Ok(reply),
+        Some(kind) => Err(Failure::Transient(call.refused(kind, &reply))),
     }
 }
 
-/// Sends the request, following same-origin redirects for GET and HEAD. The flag returned with an
-/// error is `true` if the request may be retried.
-async fn follow_redirects(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)> {
+/// Sends the request, following same-origin redirects for GET and HEAD.
+async fn follow_redirects(call: &Call<'_>) -> Result<Reply, Failure> {
     let (lookup, mut url) = (call.rest.lookup, call.url.clone());
     for _redirect in 0..=REDIRECTS_MAX {
         // A provider may have taken the refusal for a gap, and gone on to its next zone.
-        lookup.check_size().map_err(|error| (error, false))?;
+        lookup.check_size().map_err(Failure::Permanent)?;
         let sent = lookup.io.http().send(request(call, url.clone()));
         let reply = sent.await.map_err(|error| failed(call, error))?;
         lookup
             .count_bytes(reply.body.len())
-            .map_err(|error| (error, false))?;
+            .map_err(Failure::Permanent)?;
         let is_redirect = matches!(reply.status, 301 | 302 | 303 | 307 | 308);
         let Some(target) = reply.header("location").filter(|_| is_redirect) else {
             return Ok(reply);
         };
         let next = url.join(target).ok();
         let is_followed = call.method == Method::GET || call.method == Method::HEAD;
-        url = match next.filter(|next| is_followed && is_same_server(next, &call.url)) {
-            Some(next) => next,
-            None => {
-                return Err((
-                    redirect_error(call, reply.status, "a redirect to another server"),
-                    false,
-                ));
-            }
-        };
+        let next = next.filter(|next| is_followed && is_same_server(next, &call.url));
+        url =
+            next.ok_or_else(|| redirect_error(call, reply.status, "a redirect to another server"))?;
     }
-    Err((redirect_error(call, 302, "too many redirects"), false))
+    Err(redirect_error(call, 302, "too many redirects"))
 }
 
-fn redirect_error(call: &Call<'_>, status: u16, what: &str) -> ResolveError {
+fn redirect_error(call: &Call<'_>, status: u16, what: &str) -> Failure {
     let error = call.rest.error(Kind::Answer, call.operation);
-    error
-        .with("status", &status.to_string())
-        .with("reply", what)
+    let error = error.with("status", &status.to_string());
+    Failure::Permanent(error.with("reply", what))
 }
 
 fn request(call: &Call<'_>, url: Url) -> Request {
@@ -181,8 +162,8 @@ fn request(call: &Call<'_>, url: Url) -> Request {
     request
 }
 
-/// Converts a transport error, and returns whether the request may be retried.
-fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
+/// Converts a transport error, and decides whether the request may be retried.
+fn failed(call: &Call<'_>, error: HttpError) -> Failure {
     let (kind, is_retryable) = match error {
         HttpError::Connect { .. } | HttpError::Broken { .. } => (Kind::Unavailable, true),
         HttpError::Cut { .. } => (Kind::Answer, true),
@@ -196,5 +177,10 @@ fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
     if let (HttpError::Connect { .. }, None) = (&error, &call.rest.route.socket) {
         failed = failed.with("host", call.url.host_str().unwrap_or_default());
     }
-    (failed.with_source(error), is_retryable)
+    let failed = failed.with_source(error);
+    if is_retryable {
+        Failure::Transient(failed)
+    } else {
+        Failure::Permanent(failed)
+    }
 }

@@ -54,7 +54,7 @@ const INTERVAL: &str = "/error/interval";
 /// The retry delay requested by a response. `Retry-After` holds seconds or a date (RFC 9110,
 /// section 10.2.3). If the vendor's own header gives a delay in milliseconds, that header takes
 /// precedence.
-pub(super) fn pause(reply: &Reply, now: SystemTime) -> Option<Duration> {
+fn pause(reply: &Reply, now: SystemTime) -> Option<Duration> {
     let millis = |name: &&str| reply.header(name)?.trim().parse().ok();
     if let Some(millis) = MILLIS.iter().find_map(millis) {
         return Some(Duration::from_millis(millis));
