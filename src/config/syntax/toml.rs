@@ -1,24 +1,55 @@
 //! Parses TOML 1.0 with the `toml` crate, and converts the crate's byte offsets to lines and
 //! columns.
 
-use std::fmt;
-
-use serde::Deserialize;
-use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use toml::Spanned;
+use toml::de::{DeTable, DeValue};
 
+use super::cursor::fail_at;
 use super::{Entry, Position, SyntaxError, Tree};
 
 /// Parses a document.
 pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
     let lines = Lines::new(text);
-    match toml::from_str(text) {
-        Ok(Item::Table(pairs)) => Ok(pairs.into_iter().map(|p| p.locate(&lines)).collect()),
-        Ok(Item::Plain(_) | Item::Array(_)) => Ok(Vec::new()),
-        Err(error) => Err(SyntaxError {
-            pos: lines.pos(error.span().unwrap_or_default().start),
-            why: one_line(error.message()),
-        }),
+    let document = DeTable::parse(text).map_err(|error| SyntaxError {
+        pos: lines.pos(error.span().unwrap_or_default().start),
+        why: error.message().lines().collect::<Vec<_>>().join(", "),
+    })?;
+    entries(document.get_ref(), &lines)
+}
+
+fn entries(table: &DeTable<'_>, lines: &Lines<'_>) -> Result<Vec<Entry>, SyntaxError> {
+    let mut entries = Vec::new();
+    for (key, value) in table {
+        entries.push(Entry {
+            pos: lines.pos(key.span().start),
+            key: key.get_ref().clone().into_owned(),
+            value: tree(value, lines)?,
+        });
+    }
+    Ok(entries)
+}
+
+fn tree(value: &Spanned<DeValue<'_>>, lines: &Lines<'_>) -> Result<Tree, SyntaxError> {
+    let fail = |why: &str| fail_at(lines.pos(value.span().start), why);
+    match value.get_ref() {
+        DeValue::Boolean(boolean) => Ok(Tree::Bool(*boolean)),
+        DeValue::String(text) => Ok(Tree::Text(text.clone().into_owned())),
+        DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
+            .map(Tree::Integer)
+            .or_else(|_overflow| fail("this number is too large")),
+        DeValue::Float(number) => match number.as_str().parse::<f64>() {
+            Ok(number) if number.is_finite() => Ok(Tree::Float(number)),
+            _ => fail("infinite numbers and NaN are not allowed"),
+        },
+        DeValue::Datetime(_) => fail("a date or time needs quotes"),
+        DeValue::Table(table) => entries(table, lines).map(Tree::Block),
+        DeValue::Array(array) => {
+            let mut items = Vec::new();
+            for item in array {
+                items.push((lines.pos(item.span().start), tree(item, lines)?));
+            }
+            Ok(Tree::List(items))
+        }
     }
 }
 
@@ -52,100 +83,5 @@ impl<'a> Lines<'a> {
             line: before + 1,
             column: chars + 1,
         }
-    }
-}
-
-/// Joins the lines of an error message from the `toml` crate.
-fn one_line(message: &str) -> String {
-    message.lines().collect::<Vec<_>>().join(", ")
-}
-
-/// A value from the `toml` crate, with byte offsets.
-enum Item {
-    Plain(Tree),
-    Array(Vec<Spanned<Self>>),
-    Table(Vec<Pair>),
-}
-
-struct Pair {
-    key: Spanned<String>,
-    item: Item,
-}
-
-impl Pair {
-    fn locate(self, lines: &Lines<'_>) -> Entry {
-        Entry {
-            pos: lines.pos(self.key.span().start),
-            key: self.key.into_inner(),
-            value: self.item.locate(lines),
-        }
-    }
-}
-
-impl Item {
-    fn locate(self, lines: &Lines<'_>) -> Tree {
-        match self {
-            Self::Plain(tree) => tree,
-            Self::Table(pairs) => Tree::Block(pairs.into_iter().map(|p| p.locate(lines)).collect()),
-            Self::Array(items) => {
-                let locate = |item: Spanned<Self>| {
-                    let pos = lines.pos(item.span().start);
-                    (pos, item.into_inner().locate(lines))
-                };
-                Tree::List(items.into_iter().map(locate).collect())
-            }
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for Item {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(ItemVisitor)
-    }
-}
-
-struct ItemVisitor;
-
-impl<'de> Visitor<'de> for ItemVisitor {
-    type Value = Item;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a value")
-    }
-
-    fn visit_bool<E>(self, v: bool) -> Result<Item, E> {
-        Ok(Item::Plain(Tree::Bool(v)))
-    }
-
-    fn visit_i64<E>(self, v: i64) -> Result<Item, E> {
-        Ok(Item::Plain(Tree::Integer(v)))
-    }
-
-    fn visit_f64<E: serde::de::Error>(self, v: f64) -> Result<Item, E> {
-        if v.is_finite() {
-            return Ok(Item::Plain(Tree::Float(v)));
-        }
-        Err(E::custom("infinite numbers and NaN are not allowed"))
-    }
-
-    fn visit_str<E>(self, v: &str) -> Result<Item, E> {
-        Ok(Item::Plain(Tree::Text(v.to_owned())))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Item, A::Error> {
-        let mut items = Vec::new();
-        while let Some(item) = seq.next_element()? {
-            items.push(item);
-        }
-        Ok(Item::Array(items))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Item, A::Error> {
-        let mut pairs = Vec::new();
-        while let Some(key) = map.next_key::<Spanned<String>>()? {
-            let item = map.next_value()?;
-            pairs.push(Pair { key, item });
-        }
-        Ok(Item::Table(pairs))
     }
 }

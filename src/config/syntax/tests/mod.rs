@@ -239,6 +239,7 @@ fn toml_parses_with_one_line_errors() {
         &[
             ("a = 1\n[ports]\nhttp = -1\n", "a=1 ports={http=-1}"),
             ("a = [1.5, \"x\", true]", "a=[1.5 \"x\" true]"),
+            ("a = [0x10, 1_000, +2, 1_0.5]", "a=[16 1000 2 10.5]"),
             ("[[a]]\nb = 1\n[[a]]\nb = 2", "a=[{b=1} {b=2}]"),
         ],
     );
@@ -251,7 +252,9 @@ fn toml_parses_with_one_line_errors() {
         "{}",
         error.why
     );
-    assert!(Format::Toml.parse("a = inf").is_err());
+    for text in ["a = inf", "a = 9223372036854775808", "a = 1979-05-27"] {
+        assert!(Format::Toml.parse(text).is_err(), "{text}");
+    }
 }
 
 #[test]
