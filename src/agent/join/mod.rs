@@ -67,8 +67,6 @@ const RECHECK_PAUSE: FleetInterval = FleetInterval {
 /// How often a server that has a leader repeats its lookups, so that it notices a lost tag before a new
 /// machine needs it. Servers are few.
 const SERVER_REFRESH: Duration = Duration::from_mins(1);
-/// So many of those pauses last about as long as the interval of the periodic lookups.
-const RECHECKS_PER_REFRESH: u32 = 8;
 /// For how long a client that waits for its enrolment keeps a provider's list at first. Later it keeps one for
 /// half of its wait, so that it still finds servers that have replaced those.
 const LIST_KEPT_MIN: Duration = Duration::from_secs(30);
@@ -348,16 +346,13 @@ impl JoinDriver {
         self.plan_recheck();
     }
 
-    /// The sources to look up again. While a machine is kept out, any of them may have begun to list it.
     fn warned_about(&self) -> Vec<SourceId> {
-        if *self.keeps_out.borrow() {
-            return self.sources.configured_ids();
-        }
         status::warned_about(&self.statuses, self.inputs.raft.is_some())
     }
 
+    /// While a server keeps a machine out, any source may have begun to list that machine.
     fn plan_recheck(&mut self) {
-        if self.warned_about().is_empty() {
+        if self.warned_about().is_empty() && !*self.keeps_out.borrow() {
             self.recheck_at = None;
             self.rechecks = 0;
         } else if self.recheck_at.is_none() && matches!(self.engine.phase(), Phase::Resting { .. })
@@ -368,16 +363,10 @@ impl JoinDriver {
     }
 
     fn recheck_if_due(&mut self) {
-        if self
-            .recheck_at
-            .take_if(|at| *at <= Instant::now())
-            .is_some()
-        {
+        if self.recheck_at.is_some_and(|at| at <= Instant::now()) {
+            self.recheck_at = None;
             self.rechecks = self.rechecks.saturating_add(1);
-            let actions = self.engine.recheck(
-                &self.warned_about(),
-                self.rechecks.is_multiple_of(RECHECKS_PER_REFRESH),
-            );
+            let actions = self.engine.recheck(&self.warned_about());
             self.perform(actions);
         }
     }

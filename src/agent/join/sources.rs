@@ -97,11 +97,6 @@ impl Sources {
         all.filter(|source| !matches!(source, Source::Remembered(_)))
     }
 
-    pub(super) fn configured_ids(&self) -> Vec<SourceId> {
-        let ids = (0..=u16::MAX).map(SourceId).take(self.len());
-        ids.filter(|id| !self.is_stored(*id)).collect()
-    }
-
     /// The configured `provider=...` strings.
     pub(crate) fn queries(&self) -> impl Iterator<Item = &Query> {
         self.entries.iter().filter_map(|entry| match entry {
@@ -245,7 +240,6 @@ mod tests {
                         addresses: vec![Address::from(home.1)],
                         has_own: false,
                         complete: token.source() == Some(SourceId(0)),
-                        fresh_for: None,
                     };
                     let answer = Ok(found);
                     engine.handle(Event::Resolved { token, answer }).0

@@ -69,7 +69,6 @@ pub(super) async fn resolve(
             addresses: others.copied().map(Address::from).collect(),
             has_own: listed.addresses.iter().any(|addr| own.contains(addr)),
             complete: listed.is_complete,
-            fresh_for: listed.fresh_for,
         }
     };
     let answer = listed.as_ref().map(found).map_err(failure);
@@ -280,13 +279,9 @@ pub(super) fn random_delay(window: Window) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use futures_util::FutureExt as _;
-    use futures_util::future::BoxFuture;
     use quorate_config::Mode;
     use quorate_directory::Directory;
-    use quorate_providers::internal::{
-        Dns, DnsError, FakeFiles, Question, Record, RecordData, RecordKind,
-    };
+    use quorate_providers::internal::{FakeDns, FakeFiles};
     use quorate_providers::{Environment, Io, Query};
 
     use super::super::pause::tests::token;
@@ -312,35 +307,13 @@ mod tests {
         Source::Address(name.parse().unwrap())
     }
 
-    /// A resolver that gives `long.test` a TTL of 60 s, and any other name 20 s.
-    #[derive(Debug)]
-    struct Names;
-
-    impl Dns for Names {
-        fn ask(&self, question: Question) -> BoxFuture<'_, Result<Vec<Record>, DnsError>> {
-            let (last, seconds) = if question.name == "long.test" {
-                (1, 60)
-            } else {
-                (2, 20)
-            };
-            let record = Record {
-                ttl: Duration::from_secs(seconds),
-                data: RecordData::Address([192, 0, 2, last].into()),
-            };
-            let found = match question.kind {
-                RecordKind::A => Ok(vec![record]),
-                _ => Err(DnsError::NoAddress {
-                    host: question.name,
-                }),
-            };
-            std::future::ready(found).boxed()
-        }
-    }
-
-    /// A file that lists both names.
+    /// A file that lists two names.
     fn lookup() -> Lookup {
-        let files = FakeFiles::default().with("/list", "long.test\nshort.test\n");
-        let io = Io::new(Environment::fixed([]), Names).with_files(files);
+        let files = FakeFiles::default().with("/list", "own.test\nother.test\n");
+        let dns = FakeDns::default()
+            .with("own.test", [[192, 0, 2, 1].into()])
+            .with("other.test", [[192, 0, 2, 2].into()]);
+        let io = Io::new(Environment::fixed([]), dns).with_files(files);
         Lookup::new(Directory::new(io), Mode::Server, 8301)
     }
 
@@ -354,33 +327,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn freshness_is_shortest_ttl() {
-        let file = Query::parse("provider=file path=/list").unwrap();
-        for (entry, seconds) in [
-            (name("long.test"), 60),
-            (name("short.test"), 20),
-            (Source::Query(Box::new(file)), 20),
-        ] {
-            let shown = entry.to_string();
-            let found = found(entry).await;
-            assert!(found.complete, "{shown}");
-            assert_eq!(
-                found.fresh_for,
-                Some(Duration::from_secs(seconds)),
-                "{shown}"
-            );
-        }
-    }
-
-    #[tokio::test]
     async fn local_address_is_removed_from_result_and_flagged() {
         let file = Query::parse("provider=file path=/list").unwrap();
         let both = Source::Query(Box::new(file));
         let other = "192.0.2.2:8301".parse::<Address>().unwrap();
         for (entry, has_own, addresses) in [
             (both, true, vec![other.clone()]),
-            (name("long.test"), true, Vec::new()),
-            (name("short.test"), false, vec![other]),
+            (name("own.test"), true, Vec::new()),
+            (name("other.test"), false, vec![other]),
         ] {
             let found = found(entry).await;
             assert_eq!((found.has_own, found.addresses), (has_own, addresses));

@@ -138,9 +138,7 @@ pub enum Notice {
 /// What triggered a new round of lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Waker {
-    /// The refresh timer fired. It fires periodically once the agent has joined. The agent looks up
-    /// the cheap `retry_join` entries, such as DNS names, plus at most one of the entries that need
-    /// an API call.
+    /// The periodic lookups of an agent that has joined are due.
     Refresh,
     /// The data behind one `retry_join` entry changed, for example because an address file was
     /// edited. Only that entry is looked up.

@@ -93,21 +93,6 @@ pub(super) fn refresh(policy: &Policy) -> Window {
     }
 }
 
-/// Returns how many periodic address lookups can be skipped after a result with the TTL
-/// `fresh_for`. For example, with a lookup every 5 minutes, a 12 minute TTL skips two lookups.
-///
-/// The caller has no clock, so it measures time by counting these lookups. They are at least
-/// [`Policy::refresh`] apart.
-pub(super) fn refreshes_within(policy: &Policy, fresh_for: Duration) -> u32 {
-    let Some(last) = fresh_for.checked_sub(Duration::from_nanos(1)) else {
-        return 0;
-    };
-    match last.as_nanos().checked_div(policy.refresh.as_nanos()) {
-        Some(refreshes) => u32::try_from(refreshes).unwrap_or(u32::MAX),
-        None => 0,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -167,20 +152,6 @@ mod tests {
         let window = refresh(&Policy::default());
         assert_eq!(window.from, Duration::from_mins(5));
         assert_eq!(window.to, Duration::from_mins(7));
-    }
-
-    #[test]
-    fn fresh_result_skips_refreshes() {
-        let rows = [(0, 0), (1, 0), (300, 0), (301, 1), (600, 1), (3_600, 11)];
-        for (seconds, refreshes) in rows {
-            let actual = refreshes_within(&Policy::default(), Duration::from_secs(seconds));
-            assert_eq!(actual, refreshes, "{seconds}");
-        }
-        let policy = Policy {
-            refresh: Duration::ZERO,
-            ..Policy::default()
-        };
-        assert_eq!(refreshes_within(&policy, Duration::MAX), 0);
     }
 
     fn any_duration() -> impl Strategy<Value = Duration> {

@@ -69,9 +69,6 @@ pub struct Found {
     /// False if part of the address lookup failed. The agent still tries to join `addresses`, but
     /// the cluster bootstrap assumes that the list may be missing some servers.
     pub complete: bool,
-    /// How long the addresses stay valid (their TTL), if known. While the cluster is healthy, the
-    /// agent does not repeat the lookup within this time.
-    pub fresh_for: Option<Duration>,
 }
 
 /// Why a lookup or join failed, and whether to retry.

@@ -28,9 +28,8 @@
 //!   looking. Consul does count it as a join. For compatibility, a source that lists this agent
 //!   therefore never runs out of attempts and never stops the agent.
 //! - After joining, the engine goes idle instead of exiting. It refreshes periodically, and
-//!   immediately if contact with the cluster is lost. While idle, API calls are at least
-//!   [`Policy::refresh`] apart, no source is queried before its last result expires, and addresses
-//!   of live members are skipped.
+//!   immediately if contact with the cluster is lost. While idle, addresses of live members are
+//!   skipped.
 //! - A server waiting to bootstrap does not back off after a successful lookup, but repeats the
 //!   lookup within seconds. The number of these repeats is limited ([`Policy::founds`]).
 //! - Sources run concurrently, each with its own attempt count and backoff.

@@ -28,7 +28,7 @@ pub struct Policy {
     /// it finds new servers quickly. Normal delays resume after 200 such retries, or once a leader
     /// is known.
     pub founds: bool,
-    /// The minimum time between discovery API calls while the cluster is healthy. Default 5 min.
+    /// The minimum time between two lookups of a source while the cluster is healthy. Default 5 min.
     pub refresh: Duration,
 }
 

@@ -13,12 +13,10 @@ pub struct SourceId(pub u16);
 /// How much load a lookup puts on external services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cost {
-    /// Looking up the addresses is free or needs only DNS. Once the agent has joined, it repeats
-    /// such a lookup in every refresh interval, unless the last result is still within its TTL.
+    /// Looking up the addresses is free or needs only DNS.
     Light,
-    /// Looking up the addresses needs an API call, for example to a cloud provider. Once the agent
-    /// has joined, such `retry_join` entries take turns: only one is looked up per refresh
-    /// interval.
+    /// Looking up the addresses needs an API call, for example to a cloud provider. A client that has
+    /// a leader leaves such entries out of its periodic lookups.
     Call,
 }
 
@@ -51,7 +49,7 @@ pub enum Ended {
 /// One source as the engine sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Source {
-    id: SourceId,
+    pub(super) id: SourceId,
     pub(super) cost: Cost,
     pub(super) activity: Activity,
     pub(super) last_failure: Option<Reason>,
@@ -67,9 +65,6 @@ pub struct Source {
     last_fast_retry: u32,
     /// Whether the backoff is capped at a few seconds. See `Engine::polling`.
     pub(super) polls: bool,
-    /// The number of periodic address lookups still to skip, because the last result is within its
-    /// TTL.
-    fresh: u32,
     /// Whether an attempt was put off, so that nobody should wait for its result.
     was_put_off: bool,
     token: Token,
@@ -86,7 +81,6 @@ impl Source {
             fast_retries_left,
             last_fast_retry: 0,
             polls: false,
-            fresh: 0,
             was_put_off: false,
             token: Token {
                 source: Some(id),
@@ -177,20 +171,6 @@ impl Source {
     /// steps.
     pub(super) const fn backoff_step(&self, attempt: u32) -> u32 {
         attempt.saturating_sub(self.last_fast_retry)
-    }
-
-    /// Skips the next `refreshes` periodic lookups of this source, because its latest result is
-    /// valid for that long.
-    pub(super) const fn keep_for(&mut self, refreshes: u32) {
-        self.fresh = refreshes;
-    }
-
-    /// Returns whether this source is due for its periodic lookup. If not, decrements the number of
-    /// lookups left to skip.
-    pub(super) const fn take_refresh(&mut self) -> bool {
-        let is_due = self.fresh == 0;
-        self.fresh = self.fresh.saturating_sub(1);
-        is_due
     }
 
     /// Whether this `retry_join` entry has a lookup or join running as a first attempt, rather than

@@ -77,8 +77,6 @@ pub(crate) struct Listed {
     pub(crate) is_partial: bool,
     /// The lookup's partial failures, such as one DNS name that did not resolve.
     pub(crate) gaps: Vec<Gap>,
-    /// How long the result stays valid, if the source provides a TTL.
-    pub(crate) fresh_for: Option<Duration>,
     /// The listed hosts and ports before DNS resolution.
     pub(crate) hosts: HostList,
     /// The explanation for an empty result.
@@ -325,7 +323,6 @@ impl Lookup {
             .iter()
             .map(|gap| missing(&gap.part, &gap.error))
             .collect();
-        let mut fresh_for = answer.fresh_for;
         let mut addresses = BTreeSet::new();
         let mut machines = machines::of_instances(&answer, self.default_port);
         let mut by_name = Vec::new();
@@ -352,7 +349,6 @@ impl Lookup {
                 None => continue,
             };
             is_complete &= found.is_complete() || self.has_own_family(found);
-            fresh_for = fresh_for.into_iter().chain(found.fresh_for).min();
             resolved.insert(name, ips(found).collect());
             let found: Vec<_> = ips(found).map(|ip| SocketAddr::new(ip, port)).collect();
             machines.extend(machines::of_name(&found));
@@ -365,7 +361,6 @@ impl Lookup {
             is_partial: false,
             is_complete,
             gaps,
-            fresh_for,
             hosts,
             why_empty,
             remedy,

@@ -38,12 +38,10 @@ impl Engine {
 
     fn on_addresses(&mut self, id: SourceId, attempt: u32, found: Found, actions: &mut Actions) {
         let spare_members = self.is_joined_with_leader();
-        let refreshes = self.refreshes_of(&found);
         let Some(source) = self.source_mut(id) else {
             return;
         };
         source.listing.note(&found);
-        source.keep_for(refreshes);
         let (complete, has_own) = (found.complete, found.has_own);
         let addresses = deduplicate(found.addresses);
         let count = addresses.len();
@@ -75,13 +73,6 @@ impl Engine {
             });
         }
         self.forget_unlisted();
-    }
-
-    /// Returns how many periodic address lookups can be skipped before the TTL of `found` expires.
-    /// Returns zero for a partial result, because the TTL does not cover the part that failed.
-    fn refreshes_of(&self, found: &Found) -> u32 {
-        let fresh_for = found.fresh_for.filter(|_| found.complete);
-        fresh_for.map_or(0, |time| backoff::refreshes_within(&self.policy, time))
     }
 
     pub(super) fn on_joined(

@@ -28,9 +28,6 @@ pub struct Engine {
     /// The token of the most recently set refresh timer. When that timer fires, an agent that has
     /// already joined repeats its address lookups.
     last_refresh: Token,
-    /// The index in `sources` from which to search for the next source that calls an API. Such
-    /// sources take turns, because the periodic refresh queries only one of them each time.
-    turn: usize,
     /// Set on a client.
     budget: Option<Budget>,
 }
@@ -78,7 +75,6 @@ impl Engine {
                 source: None,
                 number: 0,
             },
-            turn: 0,
             budget: None,
         }
     }
@@ -181,7 +177,9 @@ impl Engine {
                 own,
             } => self.on_joined(token, reached, own, actions),
             Event::JoinFailed { token, failure } => self.on_join_failed(token, failure, actions),
-            Event::Woke(token) if self.phase == (Phase::Resting { token }) => self.refresh(actions),
+            Event::Woke(token) if self.phase == (Phase::Resting { token }) => {
+                self.refresh(&[], actions);
+            }
             Event::Woke(token) => self.on_woke(token, actions),
             Event::LeaderKnown => self.note_leader(),
             Event::LeaderLost => {

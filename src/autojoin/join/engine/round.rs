@@ -32,30 +32,16 @@ impl Engine {
         }
     }
 
-    /// Starts the periodic lookups that an agent makes after joining.
-    ///
-    /// A `retry_join` entry is skipped while its last result is within its TTL. Entries that call
-    /// an API are queried round-robin, only one per call of this method, and not by clients.
-    pub(super) fn refresh(&mut self, actions: &mut Actions) {
+    /// Starts the periodic lookups that an agent makes after joining. A client calls an API only for
+    /// the sources that have `failed`.
+    pub(super) fn refresh(&mut self, failed: &[SourceId], actions: &mut Actions) {
         self.phase = Phase::Seeking;
         actions.push(Action::Notice(Notice::Woken(Waker::Refresh)));
-        let from_turn = (self.turn..self.sources.len()).chain(0..self.turn);
-        let mut is_called = false;
-        for index in from_turn {
-            let Some(source) = self.sources.get_mut(index) else {
-                continue;
-            };
-            if !source.is_startable() || !source.take_refresh() {
-                continue;
+        for source in &mut self.sources {
+            let is_spared = self.budget.is_some() && source.cost == Cost::Call;
+            if source.is_startable() && (!is_spared || failed.contains(&source.id)) {
+                actions.push(source.resolve(1));
             }
-            if source.cost == Cost::Call {
-                if is_called || self.budget.is_some() {
-                    continue;
-                }
-                is_called = true;
-                self.turn = index.saturating_add(1);
-            }
-            self.begin(index, actions);
         }
     }
 
@@ -71,27 +57,15 @@ impl Engine {
         }
     }
 
-    /// Looks these sources up once more, unless the agent is searching anyway.
-    ///
-    /// That restarts the timer of the periodic lookups, so the caller asks for those now and then.
+    /// Makes the periodic lookups now, and repeats those that have `failed`. Does nothing while the
+    /// agent is searching anyway.
     #[must_use]
-    pub fn recheck(&mut self, ids: &[SourceId], with_refresh: bool) -> Actions {
+    pub fn recheck(&mut self, failed: &[SourceId]) -> Actions {
         let mut actions = Actions::new();
-        if !matches!(self.phase, Phase::Resting { .. }) {
-            return actions;
+        if matches!(self.phase, Phase::Resting { .. }) {
+            self.refresh(failed, &mut actions);
+            self.update_phase(&mut actions);
         }
-        if with_refresh {
-            self.refresh(&mut actions);
-        }
-        for id in ids {
-            if let Some(source) = self.sources.get_mut(usize::from(id.0))
-                && source.is_startable()
-            {
-                self.phase = Phase::Seeking;
-                actions.push(source.resolve(1));
-            }
-        }
-        self.update_phase(&mut actions);
         actions
     }
 

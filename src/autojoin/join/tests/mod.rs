@@ -69,7 +69,6 @@ pub(super) fn answered(token: Token, hosts: &[&str], has_own: bool, complete: bo
         addresses: addresses(hosts),
         has_own,
         complete,
-        fresh_for: None,
     });
     Event::Resolved { token, answer }
 }

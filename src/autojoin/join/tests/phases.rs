@@ -216,47 +216,20 @@ fn alarm_restarts_sources_that_are_not_busy() {
 }
 
 #[test]
-fn refresh_resolves_sources_in_turn() {
-    let mut engine = after(
-        engine(&[Cost::Call, Cost::Call], 0),
-        [Event::Met, Event::LeaderKnown, Event::Started],
-    );
-    let heard = [A, B].map(|source| unresolved(work(source, 1), Retry::Backoff));
-    engine = after(engine, heard);
-    for (round, source, number) in [(1, A, 2), (2, B, 2), (3, A, 3), (4, B, 3)] {
-        let (woke, done) = engine.handle(Event::Woke(refresh(round)));
-        assert_eq!(done, [woken(Waker::Refresh), resolve(source, number)]);
-        let (rests, done) = woke.handle(unresolved(work(source, number), Retry::Backoff));
-        let expected = [
-            failed(source, 1, Reason::DiscoveryFailed),
-            Action::Notice(Notice::Rests),
-            long_sleep(round + 1),
-        ];
-        assert_eq!(done, expected);
-        engine = rests;
-    }
-}
-
-#[test]
-fn partial_result_is_refreshed_despite_ttl() {
-    for (complete, is_asked) in [(true, false), (false, true)] {
-        let answer = Ok(Found {
-            addresses: addresses(&["10.0.0.1"]),
-            has_own: false,
-            complete,
-            fresh_for: Some(Duration::from_hours(1)),
-        });
-        let token = work(A, 1);
-        let events = [
-            Event::Started,
-            Event::Resolved { token, answer },
-            joined(token, &["10.0.0.1"], &[]),
-            Event::LeaderKnown,
-            Event::Woke(refresh(1)),
-        ];
-        let (_, done) = last(engine(&[Cost::Call], 0), events);
-        assert_eq!(done.contains(&resolve(A, 2)), is_asked, "{done:?}");
-    }
+fn refresh_leaves_out_only_the_api_calls_of_a_client_that_have_not_failed() {
+    let sources = engine(&[Cost::Light, Cost::Call], 0);
+    let rested = |engine| {
+        let heard = [A, B].map(|source| unresolved(work(source, 1), Retry::Backoff));
+        let started = after(engine, [Event::Met, Event::LeaderKnown, Event::Started]);
+        after(started, heard)
+    };
+    let (server, client) = (rested(sources.clone()), rested(sources.of_client(false)));
+    let all = [woken(Waker::Refresh), resolve(A, 2), resolve(B, 2)];
+    assert_eq!(server.handle(Event::Woke(refresh(1))).1, all);
+    assert_eq!(client.clone().recheck(&[B]), all);
+    let (mut searching, done) = client.handle(Event::Woke(refresh(1)));
+    assert_eq!(done, all[..2]);
+    assert_eq!(searching.recheck(&[B]), NOTHING);
 }
 
 #[test]
@@ -268,12 +241,13 @@ fn alarm_during_refresh_starts_all_sources() {
         unresolved(work(A, 1), Retry::Backoff),
         unresolved(work(B, 1), Retry::Backoff),
         Event::Woke(refresh(1)),
+        unresolved(work(B, 2), Retry::Backoff),
         Event::Isolated,
     ];
     let (_, done) = last(engine(&[Cost::Call, Cost::Call], 0), events);
     assert_eq!(
         done,
-        [woken(Waker::Isolated), resolve(B, 2)],
+        [woken(Waker::Isolated), resolve(B, 3)],
         "the first is at work"
     );
 }

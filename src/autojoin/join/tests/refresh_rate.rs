@@ -4,8 +4,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use proptest::prelude::*;
-
 use super::*;
 
 const START: Duration = Duration::ZERO;
@@ -17,22 +15,19 @@ const REFRESH_MAX: Duration = Duration::from_mins(7);
 #[derive(Debug, Clone, Copy)]
 struct FakeSource {
     cost: Cost,
-    /// How long its answer stays true, in seconds.
-    fresh_for: Option<u64>,
     /// An agent answers at the listed address.
     is_right: bool,
 }
 
-const fn fake(cost: Cost, fresh_for: Option<u64>) -> FakeSource {
+const fn fake(cost: Cost) -> FakeSource {
     FakeSource {
         cost,
-        fresh_for,
         is_right: true,
     }
 }
 
-const LIST: FakeSource = fake(Cost::Light, None);
-const API: FakeSource = fake(Cost::Call, None);
+const LIST: FakeSource = fake(Cost::Light);
+const API: FakeSource = fake(Cost::Call);
 
 /// An engine, its clock, and what it asked.
 struct Simulation {
@@ -78,7 +73,6 @@ impl Simulation {
                     addresses: addresses(&[&format!("10.0.0.{index}")]),
                     has_own: false,
                     complete: true,
-                    fresh_for: self.fake[index].fresh_for.map(Duration::from_secs),
                 });
                 Some(Event::Resolved { token, answer })
             }
@@ -159,55 +153,20 @@ fn gaps(times: &[Duration]) -> Vec<Duration> {
 }
 
 #[test]
-fn idle_cluster_calls_one_api_per_refresh() {
-    for (count, longest) in [(1, 1), (3, 3), (7, 7)] {
-        let mut sources = vec![API; count];
-        sources.push(LIST);
-        let mut simulation = idle(&sources, 7);
-        simulation.pass(Duration::from_hours(1));
-        let calls = simulation.later_lookups(|index| index < count);
-        assert!((8..=12).contains(&calls.len()), "{count}: {calls:?}");
-        assert!(gaps(&calls).iter().all(|gap| *gap >= REFRESH), "{calls:?}");
-        for index in 0..count {
-            let mine = simulation.later_lookups(|other| other == index);
-            assert!(!mine.is_empty());
-            let is_late = |gap: &Duration| *gap > REFRESH_MAX.saturating_mul(longest);
-            assert!(!gaps(&mine).iter().any(is_late), "{index}: {mine:?}");
-        }
-    }
-}
-
-#[test]
-fn cheap_sources_resolve_at_every_refresh() {
+fn idle_server_resolves_each_source_once_per_refresh() {
     let mut simulation = idle(&[API, LIST, LIST, API], 3);
     simulation.pass(Duration::from_hours(1));
-    for index in [1, 2] {
+    for index in 0..4 {
         let times = simulation.later_lookups(|other| other == index);
         let is_right = |gap: &Duration| (REFRESH..=REFRESH_MAX).contains(gap);
+        assert!((8..=12).contains(&times.len()), "{times:?}");
         assert!(gaps(&times).iter().all(is_right), "{times:?}");
     }
 }
 
 #[test]
-fn name_is_resolved_once_per_ttl() {
-    for (ttl, most) in [(0, 24), (5, 24), (300, 24), (301, 12), (900, 8), (3_000, 2)] {
-        let mut simulation = idle(&[fake(Cost::Light, Some(ttl)), API], ttl);
-        simulation.pass(Duration::from_hours(2));
-        let times = simulation.later_lookups(|index| index == 0);
-        assert!((1..=most).contains(&times.len()), "{ttl}: {times:?}");
-        let ttl = Duration::from_secs(ttl);
-        assert!(gaps(&times).iter().all(|gap| *gap >= ttl), "{ttl:?}");
-        assert!(
-            !simulation.later_lookups(|index| index == 1).is_empty(),
-            "the other source has its turns"
-        );
-    }
-}
-
-#[test]
 fn alarm_resolves_all_sources_immediately() {
-    let day = Some(86_400);
-    let sources = [LIST, API, fake(Cost::Light, day), fake(Cost::Call, day)];
+    let sources = [LIST, API, LIST, API];
     for alarm in [
         Event::Isolated,
         Event::LeaderLost,
@@ -250,31 +209,5 @@ fn isolated_agent_has_bounded_calls_and_rejoins_within_interval() {
         simulation.happens(Event::LeaderKnown);
         simulation.pass(Duration::from_secs(30));
         assert!(matches!(simulation.engine.phase(), Phase::Resting { .. }));
-    }
-}
-
-fn any_source() -> impl Strategy<Value = FakeSource> {
-    let cost = prop_oneof![Just(Cost::Light), Just(Cost::Call)];
-    let fresh_for = prop_oneof![Just(None), (0..10_000_u64).prop_map(Some)];
-    (cost, fresh_for).prop_map(|(cost, fresh_for)| fake(cost, fresh_for))
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-
-    #[test]
-    fn idle_lookups_stay_within_budget(
-        sources in proptest::collection::vec(any_source(), 1..6),
-        seed in any::<u64>(),
-    ) {
-        let mut simulation = idle(&sources, seed);
-        simulation.pass(Duration::from_hours(1));
-        let calls = simulation.later_lookups(|index| sources[index].cost == Cost::Call);
-        prop_assert!(gaps(&calls).iter().all(|gap| *gap >= REFRESH), "{calls:?}");
-        for (index, said) in sources.iter().enumerate() {
-            let times = simulation.later_lookups(|other| other == index);
-            let ttl = Duration::from_secs(said.fresh_for.unwrap_or_default()).max(REFRESH);
-            prop_assert!(gaps(&times).iter().all(|gap| *gap >= ttl), "{index}: {times:?}");
-        }
     }
 }
