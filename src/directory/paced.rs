@@ -96,7 +96,7 @@ impl<T: Clone> Paced<T> {
         self.change(|history| {
             history.pace.note(Call {
                 took: began.elapsed(),
-                jitter: rand::random_range(0.5..1.5),
+                jitter: rand::random(),
                 ..call
             });
             history.last = Some(answer);

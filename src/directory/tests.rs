@@ -80,14 +80,14 @@ async fn all_kinds_of_askers_wait_after_a_rejected_login_until_a_reload() {
 #[tokio::test(start_paused = true)]
 async fn throttled_client_calls_rarely_however_often_it_asks() {
     let (directory, requests) = answering(429);
-    for _ in 0..600 {
+    for _ in 0..660 {
         directory.list(&cloud(), CLIENT).await;
         // A reload is no reason to call a provider that throttles.
         directory.forget_refusals();
         advance(Duration::from_secs(1)).await;
     }
     let calls = requests();
-    assert!((4..=6).contains(&calls), "{calls}");
+    assert!((3..=4).contains(&calls), "{calls}");
     directory.forget_throttling();
     assert!(directory.list(&cloud(), CLIENT).await.is_fresh);
 }

@@ -5,13 +5,22 @@
 
 use std::time::Duration;
 
+use super::Window;
+
 /// A provider's own interval is meant for this many agents. With twice as many, it doubles.
 const AGENTS_PER_INTERVAL: usize = 3;
 
-/// A client's mean pause after none, one, two and more throttled calls. At the last value, 5,000
-/// clients that know nothing of each other stay below the 1,200 calls a minute of EC2. With gentler
-/// steps they take half an hour to get there.
-const THROTTLED_SECONDS: [u64; 4] = [0, 10, 40, 320];
+/// A client's pause once a call was throttled. It cannot know how many others have started with it, and
+/// 2,000 that return within this window stay below the 1,200 calls a minute of EC2.
+const THROTTLED_ONCE: Window = Window {
+    from: Duration::from_secs(5),
+    to: Duration::from_secs(125),
+};
+/// The same after a further one, for 5,000 clients.
+const THROTTLED_AGAIN: Window = Window {
+    from: Duration::from_mins(4),
+    to: Duration::from_mins(8),
+};
 
 /// How often failures double the pause of a duty.
 const DOUBLINGS_MAX: u32 = 3;
@@ -40,7 +49,7 @@ pub struct Call {
     pub has_failed: bool,
     /// Whether the API throttled a request, even if a retry succeeded.
     pub was_throttled: bool,
-    /// A random factor from 0.5 to 1.5, which keeps throttled clients from returning together.
+    /// A random number from 0 to 1, which keeps throttled clients from returning together.
     pub jitter: f64,
 }
 
@@ -90,9 +99,12 @@ impl Pace {
     }
 
     fn after_throttling(&self) -> Duration {
-        let steps = THROTTLED_SECONDS.into_iter();
-        let seconds = steps.take(self.throttled.saturating_add(1)).max();
-        Duration::from_secs(seconds.unwrap_or(0)).mul_f64(self.last.jitter)
+        let Window { from, to } = match self.throttled {
+            0 => return Duration::ZERO,
+            1 => THROTTLED_ONCE,
+            _ => THROTTLED_AGAIN,
+        };
+        from.saturating_add(to.saturating_sub(from).mul_f64(self.last.jitter))
     }
 }
 
@@ -147,10 +159,15 @@ mod tests {
     fn throttling_slows_only_a_client_and_only_until_it_has_found_its_cluster() {
         let call = Call {
             was_throttled: true,
-            jitter: 1.5,
+            jitter: 1.0,
             ..Call::default()
         };
-        assert_eq!(pauses(call, CLIENT, 4), [15, 60, 480, 480]);
+        assert_eq!(pauses(call, CLIENT, 3), [125, 480, 480]);
+        let shortest = Call {
+            jitter: 0.0,
+            ..call
+        };
+        assert_eq!(pauses(shortest, CLIENT, 3), [5, 240, 240]);
         assert_eq!(pauses(call, SERVER, 4), [0; 4]);
         let mut pace = Pace::default();
         pace.note(call);

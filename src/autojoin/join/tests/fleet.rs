@@ -89,7 +89,7 @@ impl Fleet {
     }
 
     fn note_throttling(&mut self, at: usize) {
-        let [from, to] = [500, 1_500].map(Duration::from_millis);
+        let [from, to] = [0, 1_000].map(Duration::from_millis);
         let jitter = Duration::from_millis(self.draw(Window { from, to })).as_secs_f64();
         self.paces[at].note(Call {
             was_throttled: true,

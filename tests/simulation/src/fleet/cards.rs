@@ -6,17 +6,20 @@
 //! ready. That hides no call: a client that has a leader makes none, which the fleet's scenario checks.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use super::{OLD, STAGE_MS, add, until};
 use crate::story;
 use crate::world::World;
 
 const THROTTLED_MINUTES: u64 = 10;
-/// A client's first calls are 10 s and 40 s apart on average. The next one cannot come in these minutes.
-const FIRST_MINUTES: usize = 3;
-const FIRST_CALLS: usize = 3;
+/// A client's third call comes at least four minutes after its second.
+const FIRST_MINUTES: usize = 4;
+const FIRST_CALLS: usize = 2;
 /// The calls that EC2 allows in a minute.
 const QUOTA: usize = 1_200;
+/// So many clients can start together without their repeated calls exceeding that quota in any minute.
+const CLIENTS_PER_START: usize = 2_000;
 /// So many throttled clients together stay within that quota on average.
 const CLIENTS_PER_QUOTA: usize = 5_000;
 /// The calls that the servers may make in a minute.
@@ -30,8 +33,10 @@ struct Cards {
     world: World,
     /// The indexes of the clients that have been ready.
     started: BTreeSet<usize>,
-    /// The calls of the clients in each minute so far.
-    of_clients: Vec<usize>,
+    /// The clients that have made their first call.
+    callers: BTreeSet<IpAddr>,
+    /// The further calls of the clients in each minute so far.
+    repeats: Vec<usize>,
     of_servers: Vec<usize>,
 }
 
@@ -55,7 +60,8 @@ pub fn run(clients: usize) {
     let mut cards = Cards {
         world,
         started: BTreeSet::new(),
-        of_clients: Vec::new(),
+        callers: BTreeSet::new(),
+        repeats: Vec::new(),
         of_servers: Vec::new(),
     };
 
@@ -95,10 +101,12 @@ impl Cards {
         }
         let (net, servers) = (&self.world.net, self.world.servers('x'));
         let callers = net.quota(|quota| std::mem::take(&mut quota.calls));
-        let of_clients = callers.iter().filter(|ip| !servers.contains(ip)).count();
-        self.of_clients.push(of_clients);
-        self.of_servers.push(callers.len() - of_clients);
-        of_clients
+        let (of_servers, of_clients): (Vec<_>, Vec<_>) =
+            callers.into_iter().partition(|ip| servers.contains(ip));
+        let repeats = of_clients.iter().filter(|ip| !self.callers.insert(**ip));
+        self.repeats.push(repeats.count());
+        self.of_servers.push(of_servers.len());
+        of_clients.len()
     }
 
     fn note_ready_clients(&mut self) {
@@ -111,20 +119,20 @@ impl Cards {
         }
     }
 
-    /// No client knows the size of the fleet, so the quota cannot bound their first calls. Those are over
-    /// after 75 s.
+    /// Each client has to ask once. All other calls stay within the quota, in every minute of the run.
     fn check_all_calls(&self) {
         println!("servers: {:?} calls a minute", self.of_servers);
         if self.of_servers.iter().any(|calls| *calls > SERVERS_MAX) {
             story::fail("budget: the servers call too often");
         }
-        let minutes = self.of_clients.iter().zip(&self.of_servers);
-        let later = minutes.skip(2).map(|(clients, servers)| clients + servers);
-        let most = later.max().unwrap_or_default();
-        require_at_most("the busiest minute", &[most], QUOTA);
+        let minutes = self.repeats.iter().zip(&self.of_servers);
+        let most = minutes.map(|(clients, servers)| clients + servers).max();
+        let most = most.unwrap_or_default();
+        let budget = QUOTA * self.callers.len().div_ceil(CLIENTS_PER_START);
+        require_at_most("the busiest minute", &[most], budget);
         println!(
-            "{} clients with two cards started against a throttling cloud; from the third minute on, \
-             all agents together made at most {most} of {QUOTA} calls a minute",
+            "{} clients with two cards started against a throttling cloud; besides the first call \
+             of each, all agents together made at most {most} of {budget} calls a minute",
             self.started.len()
         );
     }
