@@ -118,6 +118,11 @@ impl JoinDriver {
             let has_server = self.inputs.membership.cluster().is_some() && self.servers_before > 0;
             has_server && !self.server_reports_no_leader()
         };
+        // Also at the loss of a leader, so that each search begins without the pauses of earlier calls.
+        if has_leader || self.leaderless.is_none() {
+            self.inputs.lookup.directory().forget_throttling();
+            self.unenrolled_since = None;
+        }
         match (has_leader, self.leaderless) {
             (true, Some(_)) => {
                 self.leaderless = None;

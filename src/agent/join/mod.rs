@@ -303,10 +303,6 @@ impl JoinDriver {
     }
 
     fn handle(&mut self, event: Event) {
-        if matches!(event, Event::LeaderKnown) {
-            self.inputs.lookup.directory().forget_throttling();
-            self.unenrolled_since = None;
-        }
         let (engine, actions) = self.engine.clone().handle(event);
         self.engine = engine;
         self.perform(actions);

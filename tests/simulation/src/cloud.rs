@@ -36,8 +36,14 @@ pub struct Quota {
     pub calls: Vec<IpAddr>,
     /// When the calls so far will have been paid for.
     paid_at: u64,
-    /// For each caller, how many of its calls were throttled, and when the last one was.
-    throttled: BTreeMap<IpAddr, (usize, u64)>,
+    /// The calls of each client from its first throttled one on, until it has a leader or restarts.
+    since_throttled: BTreeMap<IpAddr, Vec<Call>>,
+}
+
+#[derive(Debug)]
+struct Call {
+    at: u64,
+    was_throttled: bool,
 }
 
 impl Quota {
@@ -46,23 +52,33 @@ impl Quota {
         self.is_limited && self.paid_at >= now + BURST * CALL_MS
     }
 
-    /// Until when a client may leave the API alone: the manual's pauses, with the most jitter.
-    pub fn paused_until(&self, client: IpAddr) -> u64 {
-        match self.throttled.get(&client) {
-            None => 0,
-            Some((1, at)) => at + 15_000,
-            Some((2, at)) => at + 60_000,
-            Some((_, at)) => at + 480_000,
+    /// Until when a client may leave the API alone if all is well from `since` on: the longest of the
+    /// documented pauses, after its last call until then, or after a later one that was throttled.
+    pub fn paused_until(&self, client: IpAddr, since: u64) -> u64 {
+        let (mut throttled, mut until) = (0, 0);
+        for call in self.since_throttled.get(&client).into_iter().flatten() {
+            throttled += usize::from(call.was_throttled);
+            if call.at <= since || call.was_throttled {
+                until = call.at + if throttled == 1 { 125_000 } else { 480_000 };
+            }
         }
+        until
     }
 
-    fn note_throttled(&mut self, from: IpAddr, now: u64) {
-        let (count, at) = self.throttled.entry(from).or_default();
-        (*count, *at) = (*count + 1, now);
+    /// Notes that a client has a leader or has restarted, and so has no pause to keep.
+    pub fn forget_throttling(&mut self, client: IpAddr) {
+        self.since_throttled.remove(&client);
     }
 
-    fn count(&mut self, from: IpAddr, now: u64) {
+    fn count(&mut self, from: IpAddr, now: u64, was_throttled: bool) {
         self.calls.push(from);
+        if was_throttled || self.since_throttled.contains_key(&from) {
+            let calls = self.since_throttled.entry(from).or_default();
+            calls.push(Call {
+                at: now,
+                was_throttled,
+            });
+        }
         if !self.is_spent(now) {
             self.paid_at = self.paid_at.max(now) + CALL_MS;
         }
@@ -114,10 +130,10 @@ impl Http for Cloud {
             let thinks = rand::rng().random_range(THINKS_MS);
             sleep(Duration::from_millis(thinks)).await;
             let (is_throttled, now) = (self.net.is_throttled(), self.net.now());
-            self.net.quota(|quota| quota.count(self.ip, now));
+            self.net
+                .quota(|quota| quota.count(self.ip, now, is_throttled));
             let pairs: BTreeMap<_, _> = request.url.query_pairs().collect();
             let (status, body) = if is_throttled {
-                self.net.quota(|quota| quota.note_throttled(self.ip, now));
                 let error = r#"{"error":{"code":"rate_limit_exceeded","message":"limit reached"}}"#;
                 (429, error.to_owned())
             } else if crate::discovery::lookup_fails(&self.net, self.ip).await {

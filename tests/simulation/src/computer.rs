@@ -243,6 +243,7 @@ impl Computer {
     pub fn start(&mut self, number: usize, net: &Net, history: &History) {
         let runtime = SerialRuntime::new();
         net.power_on(self.ip);
+        net.quota(|quota| quota.forget_throttling(self.ip));
         let process = Process::default();
         let origin = runtime.run(async { Instant::now() });
         let service = Service {

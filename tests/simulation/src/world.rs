@@ -406,7 +406,7 @@ impl World {
                 .iter()
                 .filter(|computer| !computer.is_server());
             for client in clients.filter(|client| client.is_on() && !client.is_ready()) {
-                let paused_until = self.net.quota(|quota| quota.paused_until(client.ip));
+                let paused_until = self.net.quota(|quota| quota.paused_until(client.ip, began));
                 counted_from = counted_from.max(paused_until);
             }
             if self.now >= counted_from + limit_ms {

@@ -82,8 +82,13 @@ impl Conditions {
                 machine.exposed_until = machine.exposed_until.max(now + COMMIT_MS);
             }
             let mut since = machine.well_since.max(self.steady_since);
-            if !computer.is_server() {
-                since = since.max(view.net.quota(|quota| quota.paused_until(computer.ip)));
+            if machine.ready_since < now {
+                view.net.quota(|quota| quota.forget_throttling(computer.ip));
+            } else if !computer.is_server() {
+                since = since.max(
+                    view.net
+                        .quota(|quota| quota.paused_until(computer.ip, since)),
+                );
             }
             if machine.ready_since == now && since < now {
                 Check::AgentHeals.that(now < since + HEALING_MS, || {

@@ -29,6 +29,7 @@ enum Fault {
     Down,
     /// Its join source does not list all servers.
     PartialList,
+    /// The API throttles, or this client still keeps the pause that follows.
     Throttling,
     /// DNS or the cloud's API fails or hangs.
     Lookups,
@@ -149,6 +150,9 @@ impl Reasons {
         let is_copy = |it: &Computer| {
             it.is_copy && it.is_on() && it.role.name.starts_with(&computer.role.name)
         };
+        let now = story::now();
+        let is_paused =
+            !computer.is_server() && now < net.quota(|quota| quota.paused_until(computer.ip, now));
         [
             (
                 Fault::Network,
@@ -160,7 +164,7 @@ impl Reasons {
                 Fault::PartialList,
                 view.servers().any(|it| !listed.contains(&it.1.ip)),
             ),
-            (Fault::Throttling, net.is_throttled()),
+            (Fault::Throttling, net.is_throttled() || is_paused),
             (
                 Fault::Lookups,
                 net.lookups(|lookups| lookups.outage.is_some()),
