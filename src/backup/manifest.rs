@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use quorate_base::types::{ClusterId, INDEX_GAP};
 use serde::{Deserialize, Serialize};
 
-use super::records::{Backup, Name, Position, Server, SuccessorRecord, as_text, as_texts};
+use super::records::{AsText, AsTexts, Backup, Name, Position, Server, SuccessorRecord};
 use super::stop::{self, Stop};
 
 /// How many earlier clusters the manifest names. A client of version 0.8 follows only a successor that
@@ -31,7 +31,7 @@ pub struct Manifest {
     /// the leader or after a challenge, so its other changes cannot make a forged record count.
     #[serde(skip)]
     pub is_signed: bool,
-    #[serde(with = "as_text")]
+    #[serde(with = "AsText")]
     pub cluster: ClusterId,
     pub phase: Phase,
     /// The servers that may hold the cluster's data.
@@ -54,7 +54,7 @@ pub struct Manifest {
     pub challenge: Option<Challenge>,
     pub fork: Option<Fork>,
     /// Other clusters that store backups here.
-    #[serde(with = "as_texts")]
+    #[serde(with = "AsTexts")]
     pub rivals: BTreeSet<ClusterId>,
     /// The latest first.
     pub predecessors: Vec<Predecessor>,
@@ -105,7 +105,7 @@ pub struct Order {
     /// The order counts only for servers that reach this one.
     pub given_to: Server,
     /// The manifest's cluster, or one of its rivals.
-    #[serde(with = "as_text")]
+    #[serde(with = "AsText")]
     pub cluster: ClusterId,
     /// The backup to restore, if that is not the manifest's newest.
     pub backup: Option<Backup>,
@@ -148,7 +148,7 @@ pub enum Signature {
 /// A cluster that the manifest has named earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Predecessor {
-    #[serde(with = "as_text")]
+    #[serde(with = "AsText")]
     pub cluster: ClusterId,
     /// Only a cluster that could object in this store stops serving. Servers before 0.7 replace a
     /// cluster without a challenge, and records may have been copied from another store.

@@ -2,11 +2,17 @@
 //!
 //! The records are stored as JSON, so their field names never change.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
 use quorate_base::types::{ClusterId, RaftId};
 use serde::{Deserialize, Serialize};
+use serde_with::{As, DisplayFromStr};
+
+/// Stores a value as an operator knows it, where an id would otherwise be a number.
+pub(super) type AsText = As<DisplayFromStr>;
+pub(super) type AsTexts = As<BTreeSet<DisplayFromStr>>;
 
 /// The name of a backup below its datacenter: `CLUSTER/INDEX-RANDOM.backup`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -144,7 +150,7 @@ pub struct Machine {
 /// A server of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Server {
-    #[serde(with = "as_text")]
+    #[serde(with = "AsText")]
     pub raft_id: RaftId,
     pub name: String,
     pub machine: Option<Machine>,
@@ -174,7 +180,7 @@ impl Server {
 /// Names the successor of a cluster. It is created only if there is none, by servers of all versions.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SuccessorRecord {
-    #[serde(with = "as_text")]
+    #[serde(with = "AsText")]
     pub successor: ClusterId,
     /// Its first servers. They count until its leader has stored a list.
     pub servers: Vec<Server>,
@@ -195,61 +201,12 @@ pub struct Restored {
 
 impl Serialize for Name {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        as_text::serialize(self, serializer)
+        AsText::serialize(self, serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Name {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        as_text::deserialize(deserializer)
-    }
-}
-
-/// Stores a value as an operator knows it, where an id would otherwise be a number.
-pub(super) mod as_text {
-    use std::fmt::Display;
-    use std::str::FromStr;
-
-    use serde::{Deserialize as _, Deserializer, Serializer};
-
-    pub(crate) fn serialize<S: Serializer>(it: &impl Display, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(it)
-    }
-
-    pub(crate) fn deserialize<'de, D, T>(from: D) -> Result<T, D::Error>
-    where
-        D: Deserializer<'de>,
-        T: FromStr<Err: Display>,
-    {
-        let text = String::deserialize(from)?;
-        text.parse().map_err(serde::de::Error::custom)
-    }
-}
-
-/// Like [`as_text`], for a set of ids.
-pub(super) mod as_texts {
-    use std::collections::BTreeSet;
-    use std::fmt::Display;
-    use std::str::FromStr;
-
-    use serde::{Deserialize as _, Deserializer, Serializer};
-
-    pub(crate) fn serialize<S: Serializer>(
-        all: &BTreeSet<impl Display>,
-        to: S,
-    ) -> Result<S::Ok, S::Error> {
-        to.collect_seq(all.iter().map(ToString::to_string))
-    }
-
-    pub(crate) fn deserialize<'de, D, T>(from: D) -> Result<BTreeSet<T>, D::Error>
-    where
-        D: Deserializer<'de>,
-        T: Ord + FromStr<Err: Display>,
-    {
-        let texts = Vec::<String>::deserialize(from)?;
-        texts
-            .iter()
-            .map(|text| text.parse().map_err(serde::de::Error::custom))
-            .collect()
+        AsText::deserialize(deserializer)
     }
 }

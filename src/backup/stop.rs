@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use quorate_base::types::RaftId;
 use serde::{Deserialize, Serialize};
 
-use super::records::{Backup, Position, as_text, as_texts};
+use super::records::{AsText, AsTexts, Backup, Position};
 
 /// What a stopped server does about the newest backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,14 +42,14 @@ pub fn last_backup(own: Position, newest: Backup, has_led_since: bool) -> LastBa
 /// Says that a server has stopped. The server removes this from the manifest when it runs again.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stop {
-    #[serde(with = "as_text")]
+    #[serde(with = "AsText")]
     pub server: RaftId,
     /// The term of the log's last entry.
     pub term: u64,
     /// The index of that entry.
     pub index: u64,
     /// The voters according to that log.
-    #[serde(with = "as_texts")]
+    #[serde(with = "AsTexts")]
     pub voters: BTreeSet<RaftId>,
     /// The position of the backup that covers the log; `None` if the server has left that to its leader.
     pub backup: Option<Position>,
