@@ -15,8 +15,9 @@ const PARAMETERS: &str = "s3 takes region, endpoint, addressing, checksum, sse a
                           azure takes account and endpoint, and gs takes endpoint";
 
 /// A kind of store.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Service {
+    #[default]
     Folder,
     S3,
     Azure,
@@ -33,7 +34,7 @@ pub struct Credentials {
 }
 
 /// A folder, or a prefix in a bucket.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Location {
     pub service: Service,
     /// Empty for a folder.
@@ -159,14 +160,7 @@ impl FromStr for Location {
             service,
             bucket: bucket.to_owned(),
             path: path.map(str::to_owned).collect(),
-            account: None,
-            region: None,
-            endpoint: None,
-            addressing: None,
-            checksum: None,
-            sse: None,
-            kms_key: None,
-            credentials: None,
+            ..Self::default()
         };
         for (name, value) in url.query_pairs() {
             location.set(&name, &value)?;

@@ -22,7 +22,7 @@ const INHERITED_MAX: usize = 1_000;
 pub const UNKNOWN_SOURCE: &str = "unknown";
 
 /// One version of the manifest.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Manifest {
     /// The number in the record's name, or 0 if the store has no record yet.
     #[serde(skip)]
@@ -74,11 +74,12 @@ pub struct Manifest {
 }
 
 /// Where the manifest's cluster is in its life.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
     /// Its bootstrap may still fail. It has never served.
     Proposed,
+    #[default]
     Serving,
     /// It may not serve, and waits for a successor. The manifest lists only its survivors.
     Lost {
@@ -159,29 +160,10 @@ pub struct Predecessor {
 }
 
 impl Manifest {
-    pub const fn new(cluster: ClusterId) -> Self {
+    pub fn new(cluster: ClusterId) -> Self {
         Self {
-            number: 0,
-            is_signed: false,
             cluster,
-            phase: Phase::Serving,
-            servers: Vec::new(),
-            has_old_machines: false,
-            sources: Vec::new(),
-            addresses: None,
-            leader: None,
-            day: 0,
-            backup: None,
-            index: 0,
-            challenge: None,
-            fork: None,
-            rivals: BTreeSet::new(),
-            predecessors: Vec::new(),
-            moved_from: Vec::new(),
-            inherited: Vec::new(),
-            stops: Vec::new(),
-            complete_backup: None,
-            is_copy: false,
+            ..Self::default()
         }
     }
 

@@ -57,7 +57,7 @@ pub(super) async fn read(components: &Components, url: String) -> Result<Chunks,
     let objects = bucket.objects().await.map_err(failed)?;
     let found = objects
         .iter()
-        .find(|object| bucket.location.below(&object.path).to_string() == url);
+        .find(|object| bucket.url(&object.path) == url);
     let found = found
         .ok_or_else(|| NodeError::Invalid("this server's store has no such backup".to_owned()))?;
     let file = scratch_file(components).await?;

@@ -1,8 +1,8 @@
 //! Tries each place for backups, and the key on the newest backup there.
 
 use futures_util::future::join_all;
-use quorate_backup::Location;
 use quorate_backup::bucket::{Bucket, BucketError, Keys, Trial};
+use quorate_backup::{Backup, Location};
 use quorate_server::serve::backups::Stores;
 
 use super::secret::Secrets;
@@ -86,8 +86,11 @@ async fn try_place(
 }
 
 async fn open_newest(bucket: &Bucket, keys: &Keys) -> Result<String, BucketError> {
-    Ok(match bucket.check_newest(keys).await? {
-        Some(name) => format!("the key fits {name}"),
-        None => "there is no backup yet".to_owned(),
-    })
+    if let Some(manifest) = bucket.manifest().await?
+        && let Some(Backup { name, .. }) = bucket.newest(&manifest).await?
+    {
+        bucket.check_start(&name.to_string(), keys).await?;
+        return Ok(format!("the key fits {name}"));
+    }
+    Ok("there is no backup yet".to_owned())
 }

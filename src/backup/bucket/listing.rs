@@ -8,6 +8,7 @@ use quorate_base::telemetry::rfc3339;
 use quorate_base::types::ClusterId;
 use serde::{Deserialize, Serialize};
 
+use super::transfer::Progress;
 use super::{Bucket, BucketError, Keys, Label};
 use crate::{Location, Manifest, Name};
 
@@ -67,7 +68,7 @@ impl Bucket {
             };
             let successor = format!("{folder}{}/successor.json", name.cluster);
             all.push(StoredBackup {
-                url: self.location.below(&object.path).to_string(),
+                url: self.url(&object.path),
                 cluster: name.cluster.to_string(),
                 replaced: paths.contains(successor.as_str()) && !rivals.contains(&name.cluster),
                 index: name.index,
@@ -85,7 +86,7 @@ impl Bucket {
         mut snapshot: File,
         label: Label,
         keys: &Keys,
-        progress: &mut (dyn FnMut(u64, Option<u64>) + Send),
+        progress: Progress<'_>,
     ) -> Result<Location, BucketError> {
         let backups = self.backups(cluster).await?;
         // The servers have to be able to open their newest backup.

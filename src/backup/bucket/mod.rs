@@ -24,6 +24,7 @@ mod transfer;
 mod transport;
 mod trial;
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -131,8 +132,9 @@ impl Bucket {
         name.split('/').fold(self.root.clone(), Path::join)
     }
 
-    fn url(&self, name: &str) -> String {
-        self.location.below(name).to_string()
+    /// The URL of an object at this place.
+    pub fn url(&self, name: impl Display) -> String {
+        self.location.below(&name.to_string()).to_string()
     }
 
     /// Runs a call within a time limit, and words its error.
@@ -194,10 +196,13 @@ impl Bucket {
 
     /// Whether the store still has this backup.
     pub async fn has(&self, backup: Name) -> Result<bool, BucketError> {
-        let name = backup.to_string();
-        let found = async { if_present(self.store.head(&self.path(&name)).await) };
-        let found = self.call((Action::Read, &name, RECORD_TIMEOUT), found);
-        Ok(found.await?.is_some())
+        Ok(self.size(&backup.to_string()).await?.is_some())
+    }
+
+    async fn size(&self, name: &str) -> Result<Option<u64>, BucketError> {
+        let found = async { if_present(self.store.head(&self.path(name)).await) };
+        let found = self.call((Action::Read, name, RECORD_TIMEOUT), found);
+        Ok(found.await?.map(|object| object.size))
     }
 
     pub async fn restored(&self, cluster: ClusterId) -> Result<Option<Restored>, BucketError> {

@@ -4,16 +4,16 @@ use std::io::{self, Write};
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures_util::StreamExt as _;
-use futures_util::stream::BoxStream;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::ObjectStoreExt as _;
 use quorate_base::host::{chunked, propagate_panic};
 use tokio::task::spawn_blocking;
 
 use super::encryption::{Decrypting, HEADER_BYTES_MAX};
 use super::error::Action;
-use super::{BULK_TIMEOUT, Bucket, BucketError, Header, Keys, Label, RECORD_TIMEOUT, if_present};
-use crate::{Backup, Name};
+use super::{BULK_TIMEOUT, Bucket, BucketError, Header, Keys, Label, RECORD_TIMEOUT};
+use crate::{Backup, Manifest, Name, Position};
 
 /// S3 wants equal parts of at least 5 MiB, and takes 10,000 of them: 80 GiB.
 pub(super) const PART_BYTES: u32 = 8 << 20;
@@ -39,7 +39,7 @@ impl Bucket {
         let size = usize::try_from(PART_BYTES).unwrap_or(usize::MAX);
         let parts = chunked(size, move |to| own.encrypt(&header, to, fill));
         let stored = async {
-            self.upload(&object, parts.fuse().boxed(), progress).await?;
+            self.upload(&object, parts, progress).await?;
             let verified = self.fetch(&object, keys, io::sink(), progress).await?;
             Ok(verified.1)
         };
@@ -59,23 +59,20 @@ impl Bucket {
     ) -> Result<(), BucketError> {
         let (path, what) = (self.path(name), (Action::Write, name, BULK_TIMEOUT));
         let unread = |error| BucketError::store(format!("cannot produce the backup: {error}"));
-        let mut part = parts.next().await.transpose().map_err(unread)?;
-        let mut next = parts.next().await.transpose().map_err(unread)?;
-        if next.is_none() {
-            let whole = self.store.put(&path, part.unwrap_or_default().into());
+        let first = parts.try_next().await.map_err(unread)?.unwrap_or_default();
+        // Only the last part can be short.
+        if u32::try_from(first.len()).is_ok_and(|len| len < PART_BYTES) {
+            let whole = self.store.put(&path, first.into());
             return self.call(what, whole).await.map(drop);
         }
+        let mut parts = stream::iter([Ok(first)]).chain(parts);
         let mut upload = self.call(what, self.store.put_multipart(&path)).await?;
         let sending = async {
             let mut sent = 0;
-            while let Some(bytes) = part {
+            while let Some(bytes) = parts.try_next().await.map_err(unread)? {
                 sent += u64::try_from(bytes.len()).unwrap_or_default();
                 self.call(what, upload.put_part(bytes.into())).await?;
                 progress(sent, None);
-                part = match next.take() {
-                    None => parts.next().await.transpose().map_err(unread)?,
-                    second => second,
-                };
             }
             self.call(what, upload.complete()).await.map(drop)
         };
@@ -101,9 +98,8 @@ impl Bucket {
     pub async fn header(&self, name: &str) -> Result<(Header, Bytes, u64), BucketError> {
         let (path, what) = (self.path(name), (Action::Read, name, RECORD_TIMEOUT));
         let damaged = |why| BucketError::Damaged(format!("{} {why}", self.url(name)));
-        let found = async { if_present(self.store.head(&path).await) };
-        let found = self.call(what, found).await?;
-        let size = found.ok_or_else(|| damaged("does not exist"))?.size;
+        let size = self.size(name).await?;
+        let size = size.ok_or_else(|| damaged("does not exist"))?;
         if size == 0 {
             return Err(damaged("is empty"));
         }
@@ -125,48 +121,28 @@ impl Bucket {
 
     /// A backup with its position. If the header is damaged or has none, the name has to do.
     pub async fn describe(&self, name: Name) -> Result<Backup, BucketError> {
-        match self.header(&name.to_string()).await {
-            Ok((
-                Header {
-                    position: Some(position),
-                    committed,
-                    ..
-                },
-                ..,
-            )) => Ok(Backup {
-                name,
-                position,
-                committed,
-            }),
-            Ok(_) | Err(BucketError::Damaged(_)) => Ok(Backup::named(name)),
-            Err(error) => Err(error),
-        }
+        let (header, ..) = match self.header(&name.to_string()).await {
+            Err(BucketError::Damaged(_)) => return Ok(Backup::named(name)),
+            read => read?,
+        };
+        Ok(Backup {
+            name,
+            position: header.position.unwrap_or_else(|| Position::at(name.index)),
+            committed: header.committed,
+        })
     }
 
     /// The last of `backups`, for a writer. An archived backup must not keep it from storing the next.
     pub async fn describe_last(&self, backups: &[Name]) -> Option<Backup> {
         let name = *backups.last()?;
-        Some(
-            self.describe(name)
-                .await
-                .unwrap_or_else(|_| Backup::named(name)),
-        )
+        let described = self.describe(name).await;
+        Some(described.unwrap_or_else(|_| Backup::named(name)))
     }
 
-    /// Checks the start of the backup that new servers would restore, and returns its name.
-    pub async fn check_newest(&self, keys: &Keys) -> Result<Option<Name>, BucketError> {
-        let Some(manifest) = self.manifest().await? else {
-            return Ok(None);
-        };
-        let newest = self
-            .describe_last(&self.backups(manifest.cluster).await?)
-            .await;
-        let Some(Backup { name, .. }) = manifest.source(newest) else {
-            return Ok(None);
-        };
-        self.check_start(&name.to_string(), keys)
-            .await
-            .map(|()| Some(name))
+    /// The backup that new servers would restore.
+    pub async fn newest(&self, manifest: &Manifest) -> Result<Option<Backup>, BucketError> {
+        let backups = self.backups(manifest.cluster).await?;
+        Ok(manifest.source(self.describe_last(&backups).await))
     }
 
     /// Returns the means to decrypt a backup, and the range of its segments.
