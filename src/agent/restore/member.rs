@@ -285,7 +285,12 @@ impl<'a> Watcher<'a> {
             keys,
         )
         .await?;
-        let mut name = Name::after(None, self.cluster, upload.position.index, rand::random());
+        let mut name = Name::after(
+            None,
+            self.cluster,
+            upload.label.position.index,
+            rand::random(),
+        );
         name.index = name.index.max(manifest.index.saturating_add(1));
         upload.store(bucket, name).await.map(drop)
     }

@@ -129,8 +129,8 @@ impl Stopped<'_> {
         )
         .await?;
         let mut committed = position(&raft.shared_state(), raft);
-        (upload.position.term, committed.term) = (Some(term), Some(term));
-        upload.committed = (committed != upload.position).then_some(committed);
+        (upload.label.position.term, committed.term) = (Some(term), Some(term));
+        upload.label.committed = (committed != upload.label.position).then_some(committed);
         let locations = stores.config.locations().enumerate();
         let each = locations.map(|(at, location)| self.keep_trying(&upload, location, at == 0));
         let results = join_all(each.collect::<Vec<_>>()).await;

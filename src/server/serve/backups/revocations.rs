@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use quorate_backup::Name;
+use quorate_backup::bucket::Label;
 use quorate_gossip::Key;
 use quorate_state::State;
 use quorate_state::enrolment::{Digest, Groups};
@@ -33,12 +34,12 @@ pub(super) struct Revocations {
 }
 
 impl Revocations {
-    pub(super) fn note_credentials(&mut self, state: &State, gossip_key: Option<Key>, now_ms: u64) {
-        self.gossip_key = gossip_key;
+    pub(super) fn note_credentials(&mut self, state: &State, label: &Label) {
+        self.gossip_key.clone_from(&label.gossip_key);
         self.groups = state.groups().clone();
         self.join_tokens = state
             .enrolment()
-            .tokens(now_ms)
+            .tokens(label.taken_ms)
             .map(|(digest, _)| *digest)
             .collect();
     }

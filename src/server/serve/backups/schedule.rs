@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_api::backups::Verified;
 use quorate_backup::bucket::{Bucket, BucketError};
-use quorate_backup::{Backup, Fork, Location, Manifest, Name, Position};
+use quorate_backup::{Fork, Location, Manifest, Name, Position};
 use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, ExponentialBackoff, RaftId};
@@ -15,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Backups;
 use super::prune::Pruner;
 use super::revocations::Revocations;
+use super::status::Saved;
 use super::upload::{Upload, gossip_key, note_revert, position};
 use crate::serve::stopping::{draining_servers, is_ending};
 
@@ -49,14 +49,6 @@ struct Schedule<'a> {
     elected: Option<Position>,
 }
 
-/// A backup that was just read back.
-struct Saved {
-    name: Name,
-    bytes: u64,
-    /// How long ago it was taken, if the state has changed since.
-    age: Option<Duration>,
-}
-
 /// Runs until the agent stops. A backup that has begun goes on if the leader changes.
 pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
     let mut schedule = Schedule {
@@ -74,16 +66,12 @@ pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
         schedule.lead(cluster).await;
         schedule.elected = None;
         backups.status.note(&backups.warnings, Some(at), None);
-        backups.status.set_verified(at, None);
+        lock(&backups.status.saved).remove(&at);
         schedule.pruner.warn(&backups.warnings, None);
     }
 }
 
 impl Schedule<'_> {
-    #[expect(
-        clippy::cognitive_complexity,
-        reason = "`select!` expands to many branches"
-    )]
     async fn lead(&mut self, cluster: ClusterId) {
         let backups = self.backups;
         let interval = backups.stores.config.interval;
@@ -118,8 +106,7 @@ impl Schedule<'_> {
             };
             tokio::select! {
                 () = sleep(pause) => {}
-                () = self.needed_early(), if is_due => {}
-                () = self.revoked(), if is_due => is_extra = true,
+                is_for_credential = self.needed_early(), if is_due => is_extra = is_for_credential,
                 Some(()) = Box::pin(self.has_vanished(saved)) => {}
                 Ok(()) = predecessors.changed() => {}
                 _ = view.wait_for(|view| !view.is_leader) => break,
@@ -128,53 +115,41 @@ impl Schedule<'_> {
     }
 
     /// Returns after a restore, after a notice for any server, and soon while new writes are at risk.
-    async fn needed_early(&self) {
-        let began = Instant::now();
-        loop {
-            sleep(TICK).await;
-            let state = self.backups.raft.shared_state();
-            let has_writes = state.keys_and_acls_index() > self.saved_index;
-            // A leader that has found no successor may lose its machine without a signal.
-            let is_at_risk = self.is_young && has_writes || is_ending(&self.backups.raft);
-            let fork = lock(&self.backups.status.manifest)
-                .as_ref()
-                .and_then(|manifest| manifest.fork);
-            if state.restore_index() > self.saved_index
-                || !draining_servers(&self.backups.raft).is_subset(&self.draining)
-                || (is_at_risk || fork == Some(Fork::Confirmed)) && began.elapsed() >= SHORT_PAUSE
-            {
-                return;
-            }
-        }
-    }
-
-    /// Returns soon after a credential was retired.
-    async fn revoked(&self) {
+    /// Returns `true` if the only reason is that a credential was retired.
+    async fn needed_early(&self) -> bool {
         let (began, Backups { raft, gossip, .. }) = (Instant::now(), self.backups);
         loop {
             sleep(TICK).await;
-            let (state, key) = (raft.shared_state(), gossip_key(gossip));
+            let (state, key, age) = (raft.shared_state(), gossip_key(gossip), began.elapsed());
+            let has_writes = state.keys_and_acls_index() > self.saved_index;
+            // A leader that has found no successor may lose its machine without a signal.
+            let is_at_risk = self.is_young && has_writes || is_ending(raft);
+            if state.restore_index() > self.saved_index
+                || !draining_servers(raft).is_subset(&self.draining)
+                || (is_at_risk || self.backups.status.is_fork_confirmed()) && age >= SHORT_PAUSE
+            {
+                return false;
+            }
             if self
                 .revocations
-                .is_due(&state, key.as_ref(), self.saved_index, began.elapsed())
+                .is_due(&state, key.as_ref(), self.saved_index, age)
             {
-                return;
+                return true;
             }
         }
     }
 
     /// Returns once the store no longer has the backup, as after somebody has emptied the bucket.
     async fn has_vanished(&self, saved: Option<Saved>) -> Option<()> {
-        let name = saved?.name;
+        let Saved { name, url, .. } = saved?;
         loop {
             let manifest_created = self.backups.status.manifest_created.notified();
             let _created_or_due = timeout(PRESENCE_INTERVAL, manifest_created).await;
             if let Ok(bucket) = self.backups.stores.open(self.location).await
                 && bucket.has(name).await == Ok(false)
             {
-                let url = bucket.location.below(&name.to_string()).to_string();
                 warn!(target: "agent.backup", url, "the newest backup has vanished from the store; taking another");
-                self.backups.status.set_verified(self.at, None);
+                lock(&self.backups.status.saved).remove(&self.at);
                 return Some(());
             }
         }
@@ -207,52 +182,42 @@ impl Schedule<'_> {
         let (began, state) = (Instant::now(), raft.state());
         let upload =
             Upload::new(state.clone(), raft, gossip, clock.now_ms(), stores.keys()).await?;
-        self.revocations
-            .note_credentials(&state, upload.gossip_key.clone(), upload.now_ms);
+        let own = upload.label.position;
+        self.revocations.note_credentials(&state, &upload.label);
 
-        let is_confirmed = lock(&status.manifest)
-            .as_ref()
-            .is_some_and(|manifest| manifest.fork == Some(Fork::Confirmed));
-        let is_reverted = self.note_revert(&bucket, newest, upload.position).await?;
-        let usable = backups.last().copied().filter(|_| !is_reverted);
-        let kept = self
-            .keep(&bucket, usable, &upload, is_due || is_confirmed)
-            .await;
-        let kept = kept.unwrap_or_else(|error| {
+        let is_confirmed = status.is_fork_confirmed();
+        let elected = self.elected.unwrap_or(own);
+        let undone = newest.filter(|newest| own.is_behind(newest.committed(), elected));
+        if let Some(undone) = undone {
+            note_revert(&bucket, undone.name, self.at == 0).await?;
+        }
+        let usable = backups.last().copied().filter(|_| undone.is_none());
+        let kept = self.keep(&bucket, usable, &upload, is_due || is_confirmed);
+        let kept = kept.await.unwrap_or_else(|error| {
             warn!(target: "agent.backup", %error, "the newest backup cannot be used; taking another");
             None
         });
-        let Saved { name, bytes, age } = if let Some(kept) = kept {
+        let saved = if let Some(kept) = kept {
             kept
         } else {
-            let name = Name::after(newest, cluster, upload.position.index, rand::random());
+            let name = Name::after(newest, cluster, own.index, rand::random());
             self.pruner.unverified.push(name);
             let bytes = upload.store(&bucket, name).await?;
             backups.push(name);
             let (took, interval) = (began.elapsed(), stores.config.interval);
             let replaced = self.revocations.note_backup(name, is_extra, took, interval);
-            self.pruner
-                .unverified
-                .extend(replaced.filter(|_| stores.config.retain > 0));
-            Saved {
-                name,
-                bytes,
-                age: None,
-            }
+            let replaced = replaced.filter(|_| stores.config.retain > 0);
+            self.pruner.unverified.extend(replaced);
+            Saved::new(&bucket, name, bytes, None)
         };
-        if age.is_some() {
+        if saved.age.is_some() {
             self.saved_index = newest.map_or(0, |newest| newest.position.index);
         } else {
-            self.saved_index = upload.position.index;
+            self.saved_index = own.index;
             self.draining = draining;
         }
-        let verified = Verified {
-            url: bucket.location.below(&name.to_string()).to_string(),
-            bytes,
-            age_seconds: age.unwrap_or_default().as_secs(),
-        };
         status.note(warnings, Some(self.at), None);
-        status.set_verified(self.at, Some((name, verified)));
+        lock(&status.saved).insert(self.at, saved.clone());
         let count = backups.len();
         let retain = stores.config.retain;
         self.is_young = count < YOUNG_BELOW && (retain == 0 || count < retain);
@@ -260,28 +225,12 @@ impl Schedule<'_> {
         let pruned = async {
             let manifest = self.own_manifest(&bucket, cluster, is_confirmed).await?;
             self.pruner
-                .prune(&bucket, manifest.as_ref(), backups, name, stores)
+                .prune(&bucket, manifest.as_ref(), backups, saved.name, stores)
                 .await
         };
         let pruned = pruned.await;
         self.pruner.warn(warnings, pruned.err().as_ref());
-        Ok(Some(Saved { name, bytes, age }))
-    }
-
-    /// Returns whether the cluster's data has gone back behind `newest`. The manifest says so before an
-    /// upload displaces that backup.
-    async fn note_revert(
-        &self,
-        bucket: &Bucket,
-        newest: Option<Backup>,
-        own: Position,
-    ) -> Result<bool, BucketError> {
-        let is_ahead =
-            |newest: &Backup| own.is_behind(newest.committed(), self.elected.unwrap_or(own));
-        let Some(Backup { name, .. }) = newest.filter(is_ahead) else {
-            return Ok(false);
-        };
-        note_revert(bucket, name, self.at == 0).await.map(|()| true)
+        Ok(Some(saved))
     }
 
     /// The manifest, if this destination has one that names `cluster`. A fork that an operator had confirmed
@@ -332,18 +281,16 @@ impl Schedule<'_> {
         let Some(name) = newest else { return Ok(None) };
         let stores = &self.backups.stores;
         let (header, ..) = bucket.header(&name.to_string()).await?;
-        let age = upload
-            .now_ms
-            .checked_sub(header.taken_ms)
-            .map(Duration::from_millis);
+        let age_ms = upload.label.taken_ms.checked_sub(header.taken_ms);
+        let age = age_ms.map(Duration::from_millis);
         let is_current =
-            header.fingerprint == upload.fingerprint && age.is_none_or(|age| age < RENEWAL);
+            header.fingerprint == upload.label.fingerprint && age.is_none_or(|age| age < RENEWAL);
         let can_wait = !is_due && age.is_some_and(|age| age < stores.config.interval);
         if !is_current && !can_wait || upload.has_other_key_than(&header) {
             return Ok(None);
         }
         let bytes = bucket.verify(name, &stores.keys()).await?;
         let age = age.filter(|_| !is_current);
-        Ok(Some(Saved { name, bytes, age }))
+        Ok(Some(Saved::new(bucket, name, bytes, age)))
     }
 }

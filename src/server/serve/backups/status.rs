@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use quorate_api::backups::{BackupAvailability, BackupView, Destination, Report, Verified};
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::bootstrap::Predecessors;
-use quorate_backup::bucket::BucketError;
-use quorate_backup::{Machine, Manifest, Name};
+use quorate_backup::bucket::{Bucket, BucketError};
+use quorate_backup::{Fork, Machine, Manifest, Name};
 use quorate_base::host::lock;
 use quorate_base::types::{RaftId, Warning, WarningCode};
 use quorate_config::BackupConfig;
@@ -18,7 +19,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// The state of a server's backups.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct BackupStatus {
     /// Whether this server's cluster may have begun as the successor that restores a backup.
     is_successor: AtomicBool,
@@ -41,52 +42,47 @@ pub struct BackupStatus {
     /// See [`BackupConfig::obeys_store`].
     pub obeys_store: bool,
     pub finding: Mutex<BackupAvailability>,
-    /// The verified backup of the first destination.
-    verified: Mutex<Option<Name>>,
+    /// This leader's verified backups by destination.
+    pub(super) saved: Mutex<BTreeMap<usize, Saved>>,
     interval_seconds: u64,
-    destinations: Mutex<Vec<Tracked>>,
+    urls: Vec<String>,
 }
 
+/// A backup that was read back.
 #[derive(Debug, Clone)]
-struct Tracked {
-    destination: Destination,
-    /// When the age of the verified backup was measured.
-    since: Instant,
+pub(super) struct Saved {
+    pub(super) name: Name,
+    pub(super) url: String,
+    bytes: u64,
+    /// Its age at `read_at`, if the state had changed since it was taken.
+    pub(super) age: Option<Duration>,
+    read_at: Instant,
+}
+
+impl Saved {
+    pub(super) fn new(bucket: &Bucket, name: Name, bytes: u64, age: Option<Duration>) -> Self {
+        Self {
+            name,
+            url: bucket.url(name),
+            bytes,
+            age,
+            read_at: Instant::now(),
+        }
+    }
 }
 
 impl BackupStatus {
     pub fn new(config: &BackupConfig) -> Self {
-        let destinations = config.locations().map(|location| Destination {
-            url: location.to_string(),
-            ..Destination::default()
-        });
         Self {
-            is_successor: AtomicBool::new(false),
-            has_moved: AtomicBool::new(false),
-            is_fenced: AtomicBool::new(false),
-            manifest: Mutex::default(),
-            errors: Mutex::default(),
-            existing_machines: Mutex::default(),
-            manifest_created: Notify::new(),
-            forecast: Mutex::default(),
-            machine: Mutex::default(),
-            finding: Mutex::default(),
-            verified: Mutex::default(),
             obeys_store: config.obeys_store(),
             interval_seconds: config.interval.as_secs(),
-            destinations: Mutex::new(
-                destinations
-                    .map(|destination| Tracked {
-                        destination,
-                        since: Instant::now(),
-                    })
-                    .collect(),
-            ),
+            urls: config.locations().map(ToString::to_string).collect(),
+            ..Self::default()
         }
     }
 
     pub fn first_url(&self) -> Option<String> {
-        Some(lock(&self.destinations).first()?.destination.url.clone())
+        self.urls.first().cloned()
     }
 
     pub fn is_successor(&self) -> bool {
@@ -136,19 +132,15 @@ impl BackupStatus {
         errors.contains_key(&None) || errors.contains_key(&Some(0))
     }
 
+    /// The verified backup of the first destination.
     pub fn verified(&self) -> Option<Name> {
-        *lock(&self.verified)
+        Some(lock(&self.saved).get(&0)?.name)
     }
 
-    /// Notes a verified backup at a destination; `None` when this server stops leading.
-    pub(crate) fn set_verified(&self, at: usize, verified: Option<(Name, Verified)>) {
-        let (name, verified) = verified.unzip();
-        if at == 0 {
-            *lock(&self.verified) = name;
-        }
-        if let Some(Tracked { destination, since }) = lock(&self.destinations).get_mut(at) {
-            (destination.verified, *since) = (verified, Instant::now());
-        }
+    /// Whether an operator has ended a fork, which the next backup settles.
+    pub(super) fn is_fork_confirmed(&self) -> bool {
+        let manifest = lock(&self.manifest);
+        manifest.as_ref().and_then(|manifest| manifest.fork) == Some(Fork::Confirmed)
     }
 
     /// Notes the leader's outcome at a destination, or with `None` that of the manifest.
@@ -164,20 +156,10 @@ impl BackupStatus {
             None => errors.remove(&destination),
         };
         // Followers read the manifest too, and raise the same warning for reasons of their own.
-        if destination.is_none() && error.is_none() && before.is_none() {
-            return;
+        if destination.is_some() || error.is_some() || before.is_some() {
+            let last = errors.values().next_back().cloned();
+            warnings.set(WarningCode::BackupFailed, last);
         }
-        // The manifest is stored at the first destination.
-        let at = destination.unwrap_or(0);
-        let of_manifest = errors.get(&None).filter(|_| at == 0);
-        let shown = errors.get(&Some(at)).or(of_manifest);
-        if let Some(Tracked { destination, .. }) = lock(&self.destinations).get_mut(at) {
-            destination.error = shown.map(|warning| warning.line.clone());
-        }
-        warnings.set(
-            WarningCode::BackupFailed,
-            errors.values().next_back().cloned(),
-        );
     }
 
     pub fn view(&self, raft_id: RaftId) -> BackupView {
@@ -192,15 +174,25 @@ impl BackupStatus {
     }
 
     pub fn report(&self) -> Report {
-        let mut all = lock(&self.destinations).clone();
-        for Tracked { destination, since } in &mut all {
-            if let Some(verified) = &mut destination.verified {
-                verified.age_seconds += since.elapsed().as_secs();
+        let (saved, errors) = (lock(&self.saved), lock(&self.errors));
+        let destination = |(at, url): (usize, &String)| {
+            // The manifest is stored at the first destination.
+            let of_manifest = errors.get(&None).filter(|_| at == 0);
+            let error = errors.get(&Some(at)).or(of_manifest);
+            Destination {
+                url: url.clone(),
+                verified: saved.get(&at).map(|saved| Verified {
+                    url: saved.url.clone(),
+                    bytes: saved.bytes,
+                    age_seconds: (saved.age.unwrap_or_default() + saved.read_at.elapsed())
+                        .as_secs(),
+                }),
+                error: error.map(|warning| warning.line.clone()),
             }
-        }
+        };
         Report {
             interval_seconds: self.interval_seconds,
-            destinations: all.into_iter().map(|entry| entry.destination).collect(),
+            destinations: self.urls.iter().enumerate().map(destination).collect(),
         }
     }
 }

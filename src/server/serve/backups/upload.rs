@@ -18,13 +18,8 @@ use tokio::task::spawn_blocking;
 /// A state that is ready to be compared with a backup, or to become one.
 pub struct Upload {
     state: State,
-    pub position: Position,
-    /// See [`Backup::committed`].
-    pub committed: Option<Position>,
+    pub label: Label,
     keys: Keys,
-    pub(super) now_ms: u64,
-    pub(super) fingerprint: String,
-    pub(super) gossip_key: Option<Key>,
 }
 
 impl Upload {
@@ -35,43 +30,30 @@ impl Upload {
         now_ms: u64,
         keys: Keys,
     ) -> Result<Self, BucketError> {
-        let position = position(&state, raft);
-        let fingerprint = keys.fingerprint(&digest(state.clone()).await?);
-        Ok(Self {
-            state,
-            position,
+        let label = Label {
+            taken_ms: now_ms,
+            position: position(&state, raft),
+            fingerprint: keys.fingerprint(&digest(state.clone()).await?),
             committed: None,
-            keys,
-            now_ms,
-            fingerprint,
             gossip_key: gossip_key(gossip),
-        })
+        };
+        Ok(Self { state, label, keys })
     }
 
     /// Whether a restore of that backup would bring another gossip key back.
     pub(super) fn has_other_key_than(&self, header: &Header) -> bool {
-        self.keys.gossip_key(header) != self.gossip_key
+        self.keys.gossip_key(header) != self.label.gossip_key
     }
 
     /// Stores and verifies the backup, and returns its size.
     pub async fn store(&self, bucket: &Bucket, name: Name) -> Result<u64, BucketError> {
-        let &Self {
-            position, now_ms, ..
-        } = self;
-        let term = position.term.unwrap_or_default();
-        let state = self.state.clone();
+        let (state, label) = (self.state.clone(), self.label.clone());
+        let (term, now_ms) = (label.position.term.unwrap_or_default(), label.taken_ms);
         let pack = move |to: &mut dyn io::Write| Archive::pack(&state, term, now_ms, to);
-        let label = Label {
-            taken_ms: now_ms,
-            fingerprint: self.fingerprint.clone(),
-            position,
-            committed: self.committed,
-            gossip_key: self.gossip_key.clone(),
-        };
         let bytes = bucket
             .store(name, label, &self.keys, pack, &mut |_, _| {})
             .await?;
-        let url = bucket.location.below(&name.to_string()).to_string();
+        let url = bucket.url(name);
         info!(target: "agent.backup", url, bytes, "saved and verified a backup");
         Ok(bytes)
     }
@@ -85,6 +67,7 @@ impl Upload {
         led_until_ms: Option<u64>,
         has_manifest: bool,
     ) -> Result<Position, BucketError> {
+        let own = self.label.position;
         let newest = bucket.describe_last(&bucket.backups(cluster).await?).await;
         if let Some(newest) = newest {
             match self.compare(bucket, newest, led_until_ms).await {
@@ -94,12 +77,12 @@ impl Upload {
                 }
                 // This server's key may be the wrong one, and would then make the newest backup useless.
                 Err(error @ BucketError::OtherKey(_)) => return Err(error),
-                Err(error) if self.position.lacks(newest.committed()) => return Err(error),
+                Err(error) if own.lacks(newest.committed()) => return Err(error),
                 Ok(LastBackup::Store) | Err(_) => {}
             }
         }
-        let name = Name::after(newest, cluster, self.position.index, rand::random());
-        self.store(bucket, name).await.map(|_| self.position)
+        let name = Name::after(newest, cluster, own.index, rand::random());
+        self.store(bucket, name).await.map(|_| own)
     }
 
     /// Fails if the newest backup would cover this state, but is not intact.
@@ -112,13 +95,16 @@ impl Upload {
         let object = newest.name.to_string();
         let (header, ..) = bucket.header(&object).await?;
         let has_led_since = led_until_ms.is_some_and(|until| until > header.taken_ms);
-        let decision = last_backup(self.position, newest, has_led_since);
-        if decision == LastBackup::Covered || header.fingerprint == self.fingerprint {
+        let (own, is_same) = (
+            self.label.position,
+            header.fingerprint == self.label.fingerprint,
+        );
+        let decision = last_backup(own, newest, has_led_since);
+        if decision == LastBackup::Covered || is_same {
             bucket.verify(newest.name, &self.keys).await?;
             // A change of the keyring, of the limits or of enrolment moves no position.
-            let differs =
-                header.fingerprint != self.fingerprint || self.has_other_key_than(&header);
-            let is_outdated = has_led_since && differs && !self.position.lacks(newest.position);
+            let differs = !is_same || self.has_other_key_than(&header);
+            let is_outdated = has_led_since && differs && !own.lacks(newest.position);
             return Ok(if is_outdated {
                 LastBackup::Store
             } else {
@@ -137,7 +123,7 @@ pub(super) async fn note_revert(
     undone: Name,
     has_manifest: bool,
 ) -> Result<(), BucketError> {
-    let url = bucket.location.below(&undone.to_string()).to_string();
+    let url = bucket.url(undone);
     warn!(target: "agent.backup", url, "the newest backup has writes that this cluster lacks; taking another");
     if !has_manifest {
         return Ok(());
