@@ -136,10 +136,8 @@ pub enum CloudReport {
     Unknown(String),
     /// They are gone, but this suggests that the manifest's list is incomplete.
     OtherMachines(String),
-    /// They are gone, but the cloud has to repeat that. `is_slow` if it takes minutes.
-    Unconfirmed {
-        is_slow: bool,
-    },
+    /// They are gone, but the cloud has to repeat that.
+    Unconfirmed,
     Gone,
 }
 

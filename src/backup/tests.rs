@@ -150,10 +150,7 @@ fn written(observed: &Observed) -> Manifest {
 fn taken_over(mut observed: Observed) -> Manifest {
     observed.cloud = Some(CloudReport::Gone);
     observed.manifest = Some(written(&observed));
-    assert_eq!(
-        decide(&observed),
-        Stage::Blocked(Cause::Confirming { is_slow: false })
-    );
+    assert_eq!(decide(&observed), Stage::Blocked(Cause::Confirming));
     observed.answer = Answer::Silence;
     written(&observed)
 }

@@ -6,13 +6,14 @@ use quorate_backup::bucket::BucketError;
 use quorate_backup::decide::Cause;
 use quorate_backup::observed::{Observed, Role};
 use quorate_backup::{Fork, Location, Manifest};
-use quorate_base::datadir::Reset;
 use quorate_base::types::{ClusterId, Warning, short_list};
 
 use super::observe::OBJECTION_TIME;
 
 pub(super) const NEEDS_OPERATOR: &str = "new servers would wait for an operator";
 const RECOVER: &str = "`quorate operator raft recover`";
+const OTHER_KEY: &str = "If this is another cluster, or should start without that data, give the servers \
+    another backup.url. To restore, give them that cluster's current secret file, or its backup.key.";
 const NO_CONDITIONS: &str =
     "does not support conditional writes (If-None-Match, or hard links in a folder)";
 
@@ -23,11 +24,10 @@ pub(super) struct Advice<'a> {
     /// An empty store counts as this server's own.
     manifest: Manifest,
     own: Option<ClusterId>,
-    reset: Reset<'a>,
 }
 
 impl<'a> Advice<'a> {
-    pub(super) fn new(observed: &'a Observed, place: &'a Location, reset: Reset<'a>) -> Self {
+    pub(super) fn new(observed: &'a Observed, place: &'a Location) -> Self {
         let own = observed.member.as_ref().map(|member| member.cluster);
         let empty = || Manifest::new(own.unwrap_or(const { ClusterId::new(0) }));
         Self {
@@ -35,7 +35,6 @@ impl<'a> Advice<'a> {
             place,
             manifest: observed.manifest.clone().unwrap_or_else(empty),
             own,
-            reset,
         }
     }
 
@@ -58,8 +57,12 @@ impl<'a> Advice<'a> {
             Cause::OtherKey => {
                 format!("the newest backup of cluster {old} is encrypted with another key")
             }
-            Cause::Released => released(old, self.reset).line,
-            Cause::Outdated(later) => outdated(place, old, *later).line,
+            Cause::Released => format!(
+                "cluster {old} has a backup, but was replaced on a server that did not know of it"
+            ),
+            Cause::Outdated(later) => format!(
+                "{place} is outdated: it ends with cluster {old}, but clients belong to its successor {later}"
+            ),
             Cause::OtherSources => {
                 let entries = short_list(
                     manifest
@@ -76,13 +79,8 @@ impl<'a> Advice<'a> {
                 "the store {NO_CONDITIONS}, so it cannot keep two groups of servers from restoring"
             ),
             Cause::Doubt(why) => why.clone(),
-            Cause::Confirming { .. } if self.observed.cloud.is_none() => {
-                format!("waiting whether a leader of cluster {old} objects")
-            }
-            Cause::Confirming { .. } => {
-                format!(
-                    "the cloud reports the missing servers of cluster {old} as gone; confirming that"
-                )
+            Cause::Confirming => {
+                format!("confirming that the missing servers of cluster {old} are gone")
             }
             Cause::Objection => format!(
                 "a leader of cluster {old} has objected through the store, so that cluster was running"
@@ -114,114 +112,74 @@ impl<'a> Advice<'a> {
         }
     }
 
-    /// The warning of a server without data.
-    pub(super) fn for_blank(&self, cause: &Cause) -> Warning {
-        let place = self.place;
-        let old = self.manifest.cluster;
-        let advice = match cause {
-            Cause::Released => return released(old, self.reset),
-            Cause::Outdated(later) => return outdated(place, old, *later),
-            Cause::OtherKey => unusable(&BucketError::OtherKey(String::new())).advice,
-            Cause::EmptyStore => {
-                "Mount the folder on this server, or correct its backup.url.".to_owned()
-            }
-            Cause::Confirming { is_slow: true } => format!(
-                "The cloud no longer lists them, which it can also say of new machines. The servers go \
-                 on within five minutes, or sooner after {RECOVER}."
+    /// The warning of a server that does not serve. It names the repair, or else the command, whose
+    /// plan explains the choices.
+    pub(super) fn waiting(&self, cause: &Cause) -> Warning {
+        let (line, old) = (self.line(cause), self.manifest.cluster);
+        let role = self.observed.member.as_ref().map(|member| member.role);
+        let general = match role {
+            None => Warning::new(
+                match cause {
+                    Cause::Doubt(why) => format!(
+                        "the backup of cluster {old} is restored only once its servers are gone, and {why}"
+                    ),
+                    _ => line.clone(),
+                },
+                format!(
+                    "If this is another cluster, such as staging, give it its own backup.url. If the old servers \
+                     can come back, start or reconnect them, and if the cloud's API is at fault, repair that. \
+                     If they are gone for good, or this store is a copy, {RECOVER} here shows how to go on."
+                ),
             ),
-            Cause::Confirming { is_slow: false } => format!(
-                "Nothing is needed: the servers go on unless a leader objects within {} s.",
-                OBJECTION_TIME.as_secs()
+            Some(Role::Survivor) => survivor_waits(&line),
+            Some(_) => Warning::new(
+                format!("this server's disk has moved to another machine, and {line}"),
+                format!(
+                    "If these disks are copies, as for a drill, give the servers another backup.url and a \
+                     network of their own. If the cloud's API is at fault, repair that. If the former servers \
+                     are gone for good, run {RECOVER} here."
+                ),
             ),
-            Cause::SeveralClusters(_) | Cause::Copied => format!(
-                "The store belongs to cluster {old}. Choose a backup with `quorate snapshot list '{place}'`; \
-                 each leader has logged its own. Once the servers of all are gone for good, run \
-                 `quorate operator raft recover -from=URL` here."
-            ),
-            Cause::CopiedStore => format!(
-                "Run {RECOVER} here: with -drill if the original goes on, or with -move if this \
-                 store takes its place."
-            ),
-            Cause::BackupsMissing => "A rule of the bucket may have expired them. Start a server that \
-                has the data, or put a backup back. To start without any data, run `quorate operator \
-                raft recover -empty` here."
-                .to_owned(),
-            Cause::OtherSources => format!(
-                "If this is another cluster, such as staging, give it its own backup.url and restart \
-                 its servers. Never go on at a backup.url that a running cluster uses. If this is a \
-                 copy of its backups, or its servers are gone for good, run {RECOVER} here."
-            ),
-            Cause::NoBootstrap(_) => "Start their replacements, and give all servers the same \
-                `bootstrap_expect`. They then continue with the newest data by themselves."
-                .to_owned(),
-            Cause::OtherSettings(others) => format!(
-                "Give {} the same `backup` block and version. To start without data, give all new \
-                 servers another backup.url.",
-                short_list(others)
-            ),
-            Cause::Doubt(_)
-            | Cause::NoConditionalWrites
-            | Cause::Objection
-            | Cause::Behind(_)
-            | Cause::AwaitsLeader
-            | Cause::Replaced => return doubt(old, &self.line(cause)),
         };
-        Warning::new(self.line(cause), advice)
-    }
-
-    /// The warning of a server with data that does not serve.
-    pub(super) fn for_member(&self, cause: &Cause) -> Warning {
-        let line = self.line(cause);
-        let is_survivor = self
-            .observed
-            .member
-            .iter()
-            .any(|member| member.role == Role::Survivor);
-        match cause {
-            Cause::Replaced => self.replaced(),
-            Cause::Confirming { is_slow: true } if is_survivor => Warning::new(
-                line,
-                "Nothing is needed: the restore begins within five minutes.",
-            ),
-            Cause::Confirming { .. } | Cause::NoBootstrap(_) | Cause::OtherSettings(_) => {
-                self.for_blank(cause)
-            }
-            Cause::Objection if is_survivor => Warning::new(
-                line,
-                "Reconnect this server to the others. If they have been lost since, restart this server, \
-                 so that it asks again.",
-            ),
-            _ if is_survivor => survivor_waits(&line),
-            _ => self.moved(cause),
-        }
-    }
-
-    fn moved(&self, cause: &Cause) -> Warning {
         let advice = match cause {
+            Cause::Replaced => return self.replaced(),
+            Cause::Confirming => {
+                let seconds = OBJECTION_TIME.as_secs();
+                let advice = format!(
+                    "Nothing is needed: the servers go on after {seconds} s, unless a leader objects. If the \
+                     cloud no longer lists the machines, that takes up to five minutes."
+                );
+                return Warning::new(line, advice);
+            }
             Cause::AwaitsLeader => {
                 "This takes about 25 s once most servers run. If it lasts, `quorate \
                 info -why` on the leader says why."
                     .to_owned()
             }
-            Cause::Behind(_) => {
-                format!("Run {RECOVER} here, which shows how to go on with either.")
+            Cause::Objection if role == Some(Role::Survivor) => {
+                "Reconnect this server to the others. If \
+                they have been lost since, restart this server, so that it asks again."
+                    .to_owned()
             }
+            Cause::OtherKey => OTHER_KEY.to_owned(),
             Cause::EmptyStore => format!(
-                "If this is a new store, as for a drill, run {RECOVER} here. Otherwise correct backup.url, or mount its folder."
+                "Correct backup.url, or mount its folder. If the store is meant to be new, run {RECOVER} here."
             ),
-            _ => format!(
-                "If these disks are copies, as for a drill, give the servers another backup.url and \
-                 a network of their own. If the \
-                 cloud's API is at fault, repair that. If the former servers are gone for good, run {RECOVER} here."
+            Cause::Outdated(_) => format!(
+                "Give the servers the backup.url of that successor, or start its servers. If both are lost, \
+                 run {RECOVER} here."
             ),
+            Cause::NoBootstrap(_) => "Start their replacements, and give all servers the same \
+                `bootstrap_expect`. They then continue with the newest data by themselves."
+                .to_owned(),
+            Cause::OtherSettings(_) => {
+                "Give them the same `backup` block and version. To start without \
+                data, give all new servers another backup.url."
+                    .to_owned()
+            }
+            _ => return general,
         };
-        Warning::new(
-            format!(
-                "this server's disk has moved to another machine, and {}",
-                self.line(cause)
-            ),
-            advice,
-        )
+        Warning::new(general.line, advice)
     }
 
     pub(super) fn replaced(&self) -> Warning {
@@ -319,49 +277,11 @@ pub(super) fn held(cluster: ClusterId, is_fenced: bool, why: &dyn Display) -> Wa
     )
 }
 
-/// A server that does not know of the backup accepts a recovery without it, which cannot be taken back.
-pub(super) fn released(old: ClusterId, reset: Reset<'_>) -> Warning {
-    Warning::new(
-        format!("cluster {old} has a backup, but was replaced on a server that did not know of it"),
-        format!(
-            "To restore the backup, stop all new servers, run {} on each, and start them again. To \
-             start without data, give all new servers another backup.url.",
-            reset.command()
-        ),
-    )
-}
-
-/// The warning of a blank server whose store ends with `old`, while clients belong to a `later` cluster.
-fn outdated(place: &Location, old: ClusterId, later: ClusterId) -> Warning {
-    Warning::new(
-        format!(
-            "{place} is outdated: it ends with cluster {old}, but clients belong to its successor {later}"
-        ),
-        "Give the servers the backup.url of that successor, or start its servers. To restore this \
-         store's newest backup instead, which loses all of the successor's writes, run `quorate \
-         operator raft recover -force` here.",
-    )
-}
-
 pub(super) fn survivor_waits(why: &dyn Display) -> Warning {
     Warning::new(
         format!("the other servers cannot go on by themselves: {why}"),
         "If the missing servers can come back, start or reconnect them. Otherwise remove that obstacle, \
          or run `quorate operator raft recover`; writes that only they had are then lost.",
-    )
-}
-
-fn doubt(old: ClusterId, why: &dyn Display) -> Warning {
-    Warning::new(
-        format!(
-            "the backup of cluster {old} is restored only once its servers are gone, and {why}"
-        ),
-        format!(
-            "If this is another cluster, give it its own backup.url. Otherwise, if those servers can come \
-             back, start or reconnect them. If they are gone for good, run {RECOVER} \
-             here; their writes since the backup are then lost. If the store or the \
-             cloud's API is at fault, it is enough to repair that."
-        ),
     )
 }
 
@@ -388,13 +308,7 @@ pub(super) fn unusable(error: &BucketError) -> Warning {
             error.remedy().unwrap_or(general).into()
         }
         BucketError::Damaged(_) => older.to_owned(),
-        BucketError::OtherKey(_) => {
-            format!(
-                "If this is another cluster, or should start without that data, give the servers another \
-                 backup.url. To restore, give them that cluster's current secret file, or its \
-                 backup.key. {older}"
-            )
-        }
+        BucketError::OtherKey(_) => format!("{OTHER_KEY} {older}"),
     };
     Warning::new(format!("the backup cannot be restored: {error}"), advice)
 }

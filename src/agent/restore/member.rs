@@ -31,7 +31,7 @@ enum Outcome {
     Wait,
     Repeat,
     /// The store has this survivor's data.
-    RestartBlank,
+    GiveUp,
 }
 
 /// A manifest, with the store from which it was read.
@@ -89,7 +89,7 @@ impl<'a> Watcher<'a> {
             };
             match outcome {
                 Outcome::Repeat => continue,
-                Outcome::RestartBlank => self.restart_blank().await,
+                Outcome::GiveUp => self.give_up().await,
                 Outcome::Wait => {}
             }
             match timeout(backoff.next_pause(), view.changed()).await {
@@ -214,11 +214,7 @@ impl<'a> Watcher<'a> {
         let backups = &self.components.backups;
         let role = observed.member.as_ref().map(|member| member.role);
         let is_leader = matches!(role, Some(Role::Leader(_)));
-        let advice = Advice::new(
-            observed,
-            &bucket.location,
-            self.components.dir.reset_advice(),
-        );
+        let advice = Advice::new(observed, &bucket.location);
         let cause = match stage {
             Stage::Blocked(cause) => Some(cause),
             _ => None,
@@ -230,7 +226,7 @@ impl<'a> Watcher<'a> {
             self.observer.end_outage();
         }
         if backups.may_be_replaced() || role == Some(Role::Survivor) {
-            self.show_wait(cause.map(|cause| advice.for_member(cause)));
+            self.show_wait(cause.map(|cause| advice.waiting(cause)));
         } else {
             self.show_wait(None);
         }
@@ -264,7 +260,7 @@ impl<'a> Watcher<'a> {
             WarningCode::BackupsForked,
             found.and_then(|(advice, _)| advice.fork()),
         );
-        let is_taking_over = matches!(found, Some((_, Some(Cause::Confirming { .. }))));
+        let is_taking_over = matches!(found, Some((_, Some(Cause::Confirming))));
         let found = found.filter(|_| backups.obeys_store && replaced.is_none() && !is_taking_over);
         let obstacle = found.and_then(|(advice, _)| {
             let in_store = advice.obstacle_to_restore(is_exclusive);
@@ -309,19 +305,16 @@ impl<'a> Watcher<'a> {
             Err(BucketError::Damaged(_)) if !member.position.lacks(best.position) => {
                 self.upload(bucket, manifest).await.map(|()| Outcome::Wait)
             }
-            verified => verified.map(|_| Outcome::RestartBlank),
+            verified => verified.map(|_| Outcome::GiveUp),
         }
     }
 
-    async fn restart_blank(&self) {
-        warn!(target: "agent.backup", cluster_id = %self.cluster,
-            "the quorum is lost for good, and the store has this server's data");
-        let restarted = self
-            .components
-            .restart_blank(self.cluster, self.raft.status().id);
-        if let Err(error) = restarted.await {
-            return warn!(target: "agent.backup", error = %chain(&error), "cannot take the raft data out of use, will retry");
+    async fn give_up(&self) {
+        match self.components.give_up_data(self.cluster, self.raft).await {
+            Ok(()) => std::future::pending().await,
+            Err(error) => {
+                warn!(target: "agent.backup", error = %chain(&error), "cannot take the raft data out of use, will retry");
+            }
         }
-        std::future::pending::<()>().await;
     }
 }

@@ -135,7 +135,7 @@ impl<'a> Observer<'a> {
                         observed.member.is_none() && !self.stores.config.restores_unattended();
                     observed.cloud = Some(match report {
                         CloudReport::Gone
-                        | CloudReport::Unconfirmed { .. }
+                        | CloudReport::Unconfirmed
                         | CloudReport::OtherMachines(_)
                             if is_manual =>
                         {
@@ -324,7 +324,7 @@ impl Challenges {
 
     /// Only an objection to a takeover that this server wanted counts against it.
     fn note(&mut self, stage: &Stage, observed: &Observed) {
-        let is_waiting = matches!(stage, Stage::Blocked(Cause::Confirming { .. }))
+        let is_waiting = matches!(stage, Stage::Blocked(Cause::Confirming))
             || matches!(observed.cloud, Some(CloudReport::OtherMachines(_)));
         if let Some(manifest) = &observed.manifest
             && is_waiting

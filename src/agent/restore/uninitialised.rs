@@ -112,11 +112,7 @@ impl<'a> UninitialisedServer<'a> {
             .await
             .map_err(unreadable)?;
         lock(&components.backups.manifest).clone_from(&observed.manifest);
-        let advice = Advice::new(
-            &observed,
-            &bucket.location,
-            self.components.dir.reset_advice(),
-        );
+        let advice = Advice::new(&observed, &bucket.location);
         let with_backup = |warning| Wait {
             warning,
             finding: Some(BackupAvailability::Backup),
@@ -134,9 +130,9 @@ impl<'a> UninitialisedServer<'a> {
                 });
             }
             (Stage::Blocked(cause @ Cause::BackupsMissing), _) => {
-                return Err(advice.for_blank(&cause).into());
+                return Err(advice.waiting(&cause).into());
             }
-            (Stage::Blocked(cause), _) => return Err(with_backup(advice.for_blank(&cause))),
+            (Stage::Blocked(cause), _) => return Err(with_backup(advice.waiting(&cause))),
             _ => return Ok(Gate::Closed),
         };
         let verified = self.verify(&bucket, backup).await;

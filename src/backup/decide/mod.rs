@@ -65,10 +65,8 @@ pub enum Cause {
     NoConditionalWrites,
     /// Why its servers may still exist.
     Doubt(String),
-    /// The challenge stands, and the cloud or a leader still has time. `is_slow` if that takes minutes.
-    Confirming {
-        is_slow: bool,
-    },
+    /// The challenge stands, and the cloud or a leader still has time.
+    Confirming,
     Objection,
     /// Why no successor could form.
     NoBootstrap(String),

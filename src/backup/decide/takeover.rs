@@ -92,7 +92,7 @@ impl Observed {
             }
             CloudReport::Gone => return self.await_silence(manifest),
             CloudReport::OtherMachines(why) => Cause::Doubt(why),
-            CloudReport::Unconfirmed { is_slow } => Cause::Confirming { is_slow },
+            CloudReport::Unconfirmed => Cause::Confirming,
         };
         self.challenge(manifest)?;
         Err(Stage::Blocked(cause))
@@ -110,10 +110,7 @@ impl Observed {
 
     pub(super) fn await_silence(&self, manifest: &Manifest) -> Step<()> {
         self.challenge(manifest)?;
-        require(
-            self.answer == Answer::Silence,
-            Cause::Confirming { is_slow: false },
-        )
+        require(self.answer == Answer::Silence, Cause::Confirming)
     }
 
     pub(super) fn declare_lost(

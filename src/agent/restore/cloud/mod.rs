@@ -81,7 +81,7 @@ impl<'a> Witness<'a> {
         }
         let since = before.map_or_else(Instant::now, |(_, since)| since);
         self.gone = Some((servers.to_vec(), since));
-        let left = lag.max(CONFIRMATION).saturating_sub(since.elapsed());
+        let is_confirmed = since.elapsed() >= lag.max(CONFIRMATION);
         // Moved disks with a leader have their quorum here, so other machines cannot have one.
         let has_quorum = self.components.membership.cluster() == Some(manifest.cluster)
             && self.components.raft_view.borrow().leader.is_some();
@@ -94,11 +94,10 @@ impl<'a> Witness<'a> {
                 return CloudReport::OtherMachines(why);
             }
         }
-        if left.is_zero() {
-            return CloudReport::Gone;
-        }
-        CloudReport::Unconfirmed {
-            is_slow: left > CONFIRMATION,
+        if is_confirmed {
+            CloudReport::Gone
+        } else {
+            CloudReport::Unconfirmed
         }
     }
 }

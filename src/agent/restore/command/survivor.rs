@@ -86,7 +86,10 @@ impl Components {
                 warn!(target: "agent", cluster_id = %cluster, "restarting to continue the cluster from this server's data");
                 let _already_ending = self.end.try_send(End::Restart);
             }
-            SurvivorStep::GiveUp => self.restart_blank(cluster, to).await.map_err(failed)?,
+            SurvivorStep::GiveUp => self
+                .give_up_data(cluster, &server.raft)
+                .await
+                .map_err(failed)?,
         }
         Ok(())
     }
@@ -99,17 +102,18 @@ impl Components {
         };
         self.warn(WarningCode::RestoreWaiting, Some(held()));
         if successor(cluster, &self.contacts(raft).await).is_some() {
-            self.restart_blank(cluster, raft.status().id).await?;
+            self.give_up_data(cluster, raft).await?;
         }
         Ok(())
     }
 
     /// Restarts as a new server. The start keeps the raft data in a folder.
-    pub(in crate::restore) async fn restart_blank(
+    pub(in crate::restore) async fn give_up_data(
         &self,
         cluster: ClusterId,
-        raft_id: RaftId,
+        raft: &Raft,
     ) -> Result<(), DataDirError> {
+        let raft_id = raft.status().id;
         let handed_over = HandedOver { cluster, raft_id };
         self.dir.work(move |dir| handed_over.store(dir)).await?;
         warn!(target: "agent", cluster_id = %cluster, "setting this server's data aside; restarting to join the successor");

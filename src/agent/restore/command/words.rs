@@ -2,11 +2,10 @@
 
 use quorate_api::backups::RecoveryReport;
 use quorate_backup::Name;
-use quorate_backup::recovery::{Data, Obstacle, Plan, Succession};
+use quorate_backup::recovery::{Data, Member, Obstacle, Plan, Succession};
 use quorate_base::datadir::Reset;
-use quorate_base::types::{Warning, short_list};
+use quorate_base::types::short_list;
 
-use super::super::advice::released;
 use super::super::observe::OBJECTION_TIME;
 use super::survey::Survey;
 
@@ -127,13 +126,13 @@ fn action(
     backup: Option<Name>,
     survey: &Survey,
 ) -> String {
-    let best = survey.facts.member.as_ref().and_then(|one| one.best());
+    let member = survey.facts.member.as_ref();
     let action = match succession.data {
         Data::Disk if has_survivors => {
-            let best = best.map_or("", |best| &best.name);
+            let best = member.and_then(Member::best).map_or("", |best| &best.name);
             return format!("continue from {best}; writes that only the others had are lost");
         }
-        Data::Disk => {
+        Data::Disk if member.is_some_and(|member| member.has_data) => {
             "go on with this cluster's data; the other's clients follow, and its writes are lost"
                 .to_owned()
         }
@@ -144,8 +143,10 @@ fn action(
         Data::File => {
             "restore the file, and then let the clients in; later writes are lost".to_owned()
         }
-        Data::Empty => {
-            "start an empty cluster; keys, sessions, ACLs and groups of clients are lost".to_owned()
+        Data::Disk | Data::Empty => {
+            "go on without the lost keys, sessions and ACLs; a group of clients \
+            follows once `quorate secure-join admit` has admitted it again"
+                .to_owned()
         }
     };
     if has_survivors {
@@ -174,44 +175,21 @@ fn data(survey: &Survey) -> Vec<String> {
     rows.into_iter().map(row).collect()
 }
 
-/// What has happened once the plan is applied, and what follows by itself.
+/// What is left to do once the plan is applied.
 pub(super) fn outcome(plan: &Plan, survey: &Survey) -> String {
-    let seconds = OBJECTION_TIME.as_secs();
-    let outcome = match plan {
-        Plan::Rejoin(_) => "The servers restart as new ones, and keep their data in a folder `former-*`".to_owned(),
-        Plan::TakeBack(_) => "The server restarts. Repeat this on the other servers".to_owned(),
-        Plan::Release => "The servers take part in their cluster again".to_owned(),
-        Plan::ChangeBackup(name) => format!("The servers restore {}", url(*name, survey)),
-        Plan::Succeed { backup: Some(name), succession, .. } => format!(
-            "Cluster {} will be replaced unless its leader objects within {seconds} s. The servers restore \
-             {} after that, and let its clients in",
-            succession.old,
-            url(*name, survey)
-        ),
-        Plan::Succeed { succession, survivors, .. } => match succession.data {
-            Data::Disk if !survivors.is_empty() => {
-                "The cluster continues under a new id. The other survivors and the clients follow by themselves".to_owned()
-            }
-            Data::Disk if survey.facts.manifest.is_some() => format!(
-                "This cluster goes on with its data. It gets the store from any other, unless its leader objects within {seconds} s"
-            ),
-            Data::File => format!("The clients of cluster {} wait until the file is restored", succession.old),
-            _ => format!("Cluster {} is replaced. Its clients follow once this cluster has a leader", succession.old),
-        },
+    let facts = &survey.facts;
+    let own = facts.member.as_ref().map(|member| member.cluster);
+    let next = match plan {
+        Plan::TakeBack(_) => "Repeat it on the other servers".to_owned(),
+        Plan::Succeed {
+            succession, backup, ..
+        } if backup.is_some() || facts.manifest.is_some() && own != Some(succession.old) => {
+            let (old, seconds) = (succession.old, OBJECTION_TIME.as_secs());
+            format!("Cluster {old} will be replaced unless its leader objects within {seconds} s")
+        }
+        _ => "The rest follows by itself".to_owned(),
     };
-    let is_empty = survey
-        .facts
-        .member
-        .as_ref()
-        .is_none_or(|member| !member.has_data);
-    let lacks_groups = matches!(plan, Plan::Succeed { succession, survivors, .. }
-        if succession.data == Data::Empty || succession.data == Data::Disk && is_empty && survivors.is_empty());
-    let groups = if lacks_groups {
-        ". Those of a group follow once `quorate secure-join admit` has admitted it again"
-    } else {
-        ""
-    };
-    format!("{outcome}{groups}. `quorate status` shows how far it is")
+    format!("The plan is applied. {next}. `quorate status` shows how far it is")
 }
 
 fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
@@ -268,10 +246,11 @@ fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
         Obstacle::CopiedStore => "this store is a copy. Add -drill if the original goes on, or -move if \
             the copy takes its place"
             .to_owned(),
-        Obstacle::Released(old) => {
-            let Warning { line, advice } = released(*old, reset);
-            format!("{line}. {advice}")
-        }
+        Obstacle::Released(old) => format!(
+            "cluster {old} was replaced on a server that did not know of its backup. To restore that, stop all \
+             new servers, run {} on each, and start them. To start without data, give them another backup.url",
+            reset.command()
+        ),
         Obstacle::Outdated(later) => format!(
             "the data here is outdated: its successor {later} has clients or backups. Start that cluster's \
              servers, or give these its backup.url. Add -force only to give up all of its writes"

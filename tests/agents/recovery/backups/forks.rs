@@ -78,11 +78,11 @@ async fn copy_outside_a_cloud_disputes_the_backups_until_an_operator_confirms_th
     drill.kill().await;
 
     let new = site.server(3);
-    explains(&new, &["founding-blocked", "-from=URL"]).await;
+    explains(&new, &["founding-blocked", "a copy of it", RECOVER]).await;
     site.refuses(3, "", "add -from=URL").await;
     site.world.recover(1, "").await;
     warning_ends(&production, "backups-forked").await;
-    warning_ends(&new, "-from=URL").await;
+    warning_ends(&new, "a copy of it").await;
     site.succeeds(1, "snapshot restore KEY URL").await;
     assert_eq!(first_answer(&production, "k").await, "production");
 }
@@ -192,7 +192,8 @@ async fn drill_in_a_copy_of_the_store_neither_hides_later_backups_nor_stops_prod
     site.url = format!("file://{}", site.world.path("replica").display());
     let mut drill = site.server(2);
     explains(&drill, &["restore-waiting"]).await;
-    explains(&drill, &["is a copy of the store", "-drill"]).await;
+    explains(&drill, &["is a copy of the store", RECOVER]).await;
+    site.refuses(2, "", "Add -drill").await;
     site.replace_with(2, "-drill", &id).await;
     first_answer(&drill, "k").await;
     let (_, lineage) = id.split_at(id.len() - 10);

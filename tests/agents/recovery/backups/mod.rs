@@ -133,7 +133,7 @@ impl Site {
 
     async fn replace_with(&self, n: u8, flags: &str, old: &str) {
         let output = self.world.recover(n, flags).await;
-        assert!(output.contains("The servers restore"), "{output}");
+        assert!(output.contains("restore "), "{output}");
         assert!(
             output.contains(&format!("{old} will be replaced unless")),
             "{output}"

@@ -110,11 +110,7 @@ async fn client_of_a_later_cluster_holds_up_an_outdated_store_until_an_operator_
     client.restart();
     explains(&client, &["\"Code\""]).await;
     let new = beside_client(&site, 3);
-    explains(
-        &new,
-        &["founding-blocked", "is outdated", &later, "recover -force"],
-    )
-    .await;
+    explains(&new, &["founding-blocked", "is outdated", &later, RECOVER]).await;
     site.world.recovery_plan(3, "-force").await;
     site.refuses(3, "", "is outdated").await;
     site.replace_with(3, "-force", &id).await;
