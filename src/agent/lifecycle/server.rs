@@ -162,9 +162,10 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
     let listener = Listener::bind(&*base.host, bind, identity, limits)?;
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
     let (acl, starting) = (config.acl.clone(), Starting::new(config, base.node_id));
+    let now_ms = base.clock.wall_ms();
     let prepared = base.dir.work(move |dir| {
         check_default_policy(dir, &acl)?;
-        prepare(dir, starting)
+        prepare(dir, starting, now_ms)
     });
     let raft_id = prepared.await?;
     // A recovery may have just recorded the cluster that it replaces.
@@ -222,16 +223,16 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
 }
 
 /// Makes the data directory ready for raft, and returns the raft id. Does blocking I/O.
-fn prepare(dir: &DataDir, starting: Starting) -> Result<RaftId, AgentError> {
+fn prepare(dir: &DataDir, starting: Starting, now_ms: u64) -> Result<RaftId, AgentError> {
     recover::before_ids(dir)?;
     // A recovery comes first, because it keeps the raft id under any node id.
     if dir.known_raft_id()?.is_some() {
-        recover::at_start(dir)?;
+        recover::at_start(dir, now_ms)?;
     }
     // Store the raft id before writing any raft file. Raft files without an id would appear to
     // belong to another server.
     let raft_id = starting.raft_id(dir)?;
-    recover::at_start(dir)?;
+    recover::at_start(dir, now_ms)?;
     removed::check(dir, raft_id)?;
     duplicate::check(dir, starting.node_id, raft_id)?;
     Ok(raft_id)

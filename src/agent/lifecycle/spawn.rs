@@ -200,6 +200,7 @@ pub(super) fn server(
 
 async fn watch_for_lost_writes(components: Arc<Components>, raft: quorate_raft::Raft) {
     let Components { dir, clock, .. } = &*components;
+    components.report_continuation().await;
     LostWrites::report(dir, &components.why.warnings, clock.now_ms()).await;
     raft.contradicted().await;
     let loss = LostWrites {

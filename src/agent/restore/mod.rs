@@ -71,7 +71,7 @@ pub(crate) async fn run(components: Arc<Components>, evidence: watch::Receiver<E
         let mut done = Ok(());
         if let Some(raft) = components.raft() {
             done = components.ask_own_servers().await.map(drop);
-            done = done.and(Box::pin(components.rejoin_if_held(raft)).await);
+            done = done.and(Box::pin(components.follow_successor(raft)).await);
         }
         if !is_ready() && (!components.is_server() || components.membership.cluster().is_none()) {
             done = done.and(components.ask_other_cluster().await);

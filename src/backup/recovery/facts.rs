@@ -71,6 +71,27 @@ pub struct Survivor {
     pub has_leader: bool,
     /// Whether a recovery keeps it out of raft.
     pub is_held: bool,
+    /// Set if its cluster has begun with this server's disk.
+    pub continued: Option<Continuation>,
+}
+
+/// Records that a cluster was continued from a server's disk, under a new id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Continuation {
+    pub from: ClusterId,
+    pub to: ClusterId,
+    /// The index and the term of the last entry that the new cluster is certain to have kept.
+    pub last: Option<(u64, u64)>,
+    pub at_ms: u64,
+}
+
+impl Continuation {
+    /// Whether the new cluster has every committed entry of a log of `cluster` that ends with `last`.
+    /// That follows from raft's order, which compares the terms first.
+    pub fn covers(self, cluster: ClusterId, last: Option<(u64, u64)>) -> bool {
+        let rank = |(index, term)| (term, index);
+        cluster == self.from && last.map(rank) <= self.last.map(rank)
+    }
 }
 
 impl Facts {

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_base::types::{ClusterId, RaftId};
 use serde::{Deserialize, Serialize};
 
-pub use self::facts::{Facts, Member, Survivor};
+pub use self::facts::{Continuation, Facts, Member, Survivor};
 use super::manifest::{Fork, Manifest, Purpose};
 use super::records::{Name, Position};
 

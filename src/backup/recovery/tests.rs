@@ -24,6 +24,7 @@ fn survivor(n: u128, voters: u128, position: Position) -> Survivor {
         is_listed: true,
         has_leader: false,
         is_held: false,
+        continued: None,
     }
 }
 
@@ -284,6 +285,20 @@ fn replaced_server_rejoins_and_goes_on_only_if_the_successor_can_object() {
     member(&mut facts).servers = vec![survivor(1, 3, at(1, 5))];
     assert_eq!(obstacle(&facts, Source::Own), Obstacle::ReplacedMinority);
     assert_eq!(succession(&facts, keep).old, OLD);
+}
+
+#[test]
+fn continuation_covers_only_logs_of_its_predecessor_that_raft_does_not_prefer() {
+    let continued = Continuation {
+        from: OLD,
+        to: OTHER,
+        last: Some((10, 3)),
+        at_ms: 0,
+    };
+    let logs = [(10, 3), (9, 3), (20, 2), (11, 3), (5, 4)];
+    let covered = logs.map(|last| continued.covers(OLD, Some(last)));
+    assert_eq!(covered, [true, true, true, false, false]);
+    assert!(!continued.covers(OTHER, Some((1, 1))));
 }
 
 #[test]

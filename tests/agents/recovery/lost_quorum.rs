@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use super::backups::explains;
 use crate::support::{Agent, Output, World, assert_time, eventually, quorate};
 
 /// The data directory of the n-th agent.
@@ -73,6 +74,19 @@ pub(crate) async fn three_with_data(world: &World) -> Vec<Agent> {
         on_disk(world, n, "k/19").await;
     }
     servers
+}
+
+/// Kills all three servers, so that only the other two have the key `late`.
+pub(crate) async fn kill_with_one_behind(world: &World, servers: &mut [Agent], behind: u8) {
+    servers[usize::from(behind) - 1].kill().await;
+    let others = || (1..=3).filter(|n| *n != behind);
+    for n in others() {
+        servers[usize::from(n) - 1].write("late", "1").await;
+        on_disk(world, n, "late").await;
+    }
+    for n in others() {
+        servers[usize::from(n) - 1].kill().await;
+    }
 }
 
 pub(crate) async fn has_data(agent: &Agent) {
@@ -152,10 +166,11 @@ async fn recovery_keeps_data_and_rejects_old_voter() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
     let old_id = servers[0].cluster_id().await;
-    // Kill the second server, and keep its disk. Killing the third one loses the quorum.
-    servers[1].kill().await;
+    // The second server's disk has a write that the survivor lacks.
+    kill_with_one_behind(&world, &mut servers, 1).await;
     copy(&data(&world, 2), &world.path("old-disk"));
-    servers[2].kill().await;
+    servers[0].restart();
+    servers[0].get("/v1/agent/self").await;
     for n in [2, 3] {
         std::fs::remove_dir_all(data(&world, n)).unwrap();
     }
@@ -166,6 +181,7 @@ async fn recovery_keeps_data_and_rejects_old_voter() {
     assert!(!new_id.is_empty() && new_id != old_id, "{new_id}");
     assert!(done.contains(&new_id), "{done}");
     voted_by(&servers[0], &["n1"]).await;
+    explains(&servers[0], &["writes-lost", &old_id]).await;
 
     // One of the lost servers comes back with its old disk.
     copy(&world.path("old-disk"), &data(&world, 2));
@@ -206,33 +222,25 @@ async fn recovery_keeps_data_and_rejects_old_voter() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn client_follows_a_recovery_and_the_other_survivor_is_refused() {
+async fn client_and_the_other_survivor_follow_the_recovery_of_a_stopped_server() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
     let join = format!("-retry-join={}", world.addr(1));
     let client = world.agent(9, &[&join]);
     client.write("by/client", "1").await;
     on_disk(&world, 1, "by/client").await;
-    let old = client.cluster_id().await;
-    for server in &mut servers {
-        server.kill().await;
-    }
+    kill_with_one_behind(&world, &mut servers, 2).await;
     recovered(&data(&world, 1), "--apply").await;
     servers[0].restart();
     servers[0].led().await;
     // Start the other survivor with its data, beside the client that ran all the time.
     servers[1].restart();
-    servers[1].logged("cluster-conflict").await;
-    // The other survivor has no leader, so it does not keep the client.
+    servers[1].logged("setting this server's data aside").await;
     client.logged("following the successor").await;
     client.led().await;
-    assert_eq!(servers[0].members(1).await, ["n1", "n9"]);
-    keeps_to_itself(&servers[1], &old).await;
-    servers[1].kill().await;
     has_data(&client).await;
     assert_eq!(client.read("by/client").await.0, 200);
-    std::fs::remove_dir_all(data(&world, 2)).unwrap();
-    servers[1].restart();
+    servers[1].holds("late").await;
     voted_by(&servers[0], &["n1", "n2"]).await;
 }
 

@@ -111,6 +111,13 @@ async fn peers_json_of_minority_creates_new_cluster_id() {
     assert_eq!(servers[0].ended().await, Some(1));
     servers[0].logged("it leaves out this server").await;
     std::fs::remove_file(misplaced).unwrap();
+    // The majority that is left out goes on as the old cluster.
+    for at in [0, 2] {
+        servers[at].restart();
+    }
+    for at in [0, 2] {
+        servers[at].write("before", "1").await;
+    }
     std::fs::write(raft_file(&world, 2, "peers.json"), text).unwrap();
     servers[1].restart();
     servers[1].led().await;
@@ -118,11 +125,7 @@ async fn peers_json_of_minority_creates_new_cluster_id() {
     let new = servers[1].cluster_id().await;
     assert_ne!(new, cluster);
     servers[1].write("only/here", "1").await;
-    // The majority that was left out comes back as the old cluster. The two clusters refuse each
-    // other.
-    for at in [0, 2] {
-        servers[at].restart();
-    }
+    // The two clusters refuse each other.
     for at in [0, 2] {
         servers[at].led().await;
         assert_eq!(servers[at].cluster_id().await, cluster);

@@ -7,7 +7,7 @@ use quorate_base::host::Location;
 use quorate_base::types::ClusterId;
 
 use super::backups::{explains, first_answer};
-use super::lost_quorum::{data, has_data, three_with_data};
+use super::lost_quorum::{data, has_data, kill_with_one_behind, three_with_data};
 use crate::support::{Agent, World, lead, quorate, ready, throughout, vote};
 
 fn has_kept_its_data(world: &World, n: u8) -> bool {
@@ -55,11 +55,12 @@ async fn best_survivor_continues_and_the_other_rejoins_by_itself() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn old_server_that_returns_joins_the_successor_after_one_command() {
+async fn old_server_with_later_writes_joins_the_successor_after_one_command() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
     let old = servers[0].cluster_id().await;
-    kill(&mut servers[1..]).await;
+    kill_with_one_behind(&world, &mut servers, 1).await;
+    servers[0].restart();
     world.recover(1, "").await;
     servers[0].write("after", "1").await;
     has_data(&servers[0]).await;

@@ -40,8 +40,8 @@ pub(super) struct Survey {
 
 /// A server that has answered.
 pub(super) struct Contact {
-    addr: SocketAddr,
-    offer: Offer,
+    pub(super) addr: SocketAddr,
+    pub(super) offer: Offer,
 }
 
 impl Survey {
@@ -206,7 +206,7 @@ pub(super) fn successor(own: ClusterId, contacts: &[Contact]) -> Option<ClusterI
 }
 
 /// The agents of other clusters that gossip has met lately, by their addresses.
-fn met(components: &Components) -> BTreeMap<SocketAddr, ClusterId> {
+pub(super) fn met(components: &Components) -> BTreeMap<SocketAddr, ClusterId> {
     let seen = components.gossip.conflicts().borrow().clone();
     let fresh = seen.iter().filter(|seen| {
         seen.conflict.kind == ConflictKind::Cluster && seen.last_seen.elapsed() < FRESH

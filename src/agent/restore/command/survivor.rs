@@ -2,23 +2,27 @@
 
 use std::sync::Arc;
 
-use quorate_backup::recovery::Survivor;
+use futures_util::future::join_all;
+use quorate_backup::recovery::{Continuation, Survivor};
 use quorate_base::datadir::DataDirError;
 use quorate_base::log::warn;
+use quorate_base::telemetry::rfc3339;
+use quorate_base::types::duration::millis;
 use quorate_base::types::{ClusterId, RaftId, Warning, WarningCode};
 use quorate_http::NodeError;
 use quorate_raft::Raft;
-use quorate_server::protocol::SurvivorStep;
+use quorate_server::protocol::{SurvivorStep, call};
 use quorate_server::serve::backups::upload::position;
 
+use super::super::TIMEOUT;
 use super::super::role::last_state;
-use super::survey::successor;
+use super::survey::{Contact, met, successor};
 use super::{failed, invalid};
 use crate::components::Components;
 use crate::error::End;
 use crate::server::bootstrap::BootstrapDriver;
 use crate::server::identity::HandedOver;
-use crate::server::recover::Intent;
+use crate::server::recover::{CONTINUATION, Intent};
 
 impl Components {
     /// `None` unless this is a server with a cluster.
@@ -28,7 +32,7 @@ impl Components {
             Some(_) => raft.shared_state(),
             None => Arc::new(last_state(self, raft).await),
         };
-        let is_held = self.bootstrap()?.is_held();
+        let (is_held, continued) = (self.bootstrap()?.is_held(), self.continuation().await);
         let status = raft.status();
         let voters = status.voters();
         Some(Survivor {
@@ -42,7 +46,32 @@ impl Components {
             is_listed: status.peer(status.id).is_some(),
             has_leader: status.leader.is_some(),
             is_held,
+            continued,
         })
+    }
+
+    /// The recovery with which this server's cluster has begun, if that used this server's disk.
+    async fn continuation(&self) -> Option<Continuation> {
+        let stored = self.dir.work(|dir| dir.load::<Continuation>(CONTINUATION));
+        let continued = stored.await.ok()??;
+        (self.membership.cluster() == Some(continued.to)).then_some(continued)
+    }
+
+    /// Warns of a recent recovery from this server's disk.
+    pub(crate) async fn report_continuation(&self) {
+        let code = WarningCode::WritesLost;
+        if let Some(Continuation { from, at_ms, .. }) = self.continuation().await
+            && self.clock.now_ms().saturating_sub(at_ms) < millis(code.clear_after())
+        {
+            let at = rfc3339(at_ms);
+            let warning = Warning::new(
+                format!(
+                    "at {at} this server's disk continued cluster {from}; any writes that only its other servers had are lost"
+                ),
+                "Repeat the revocations of tokens and nodes that were made shortly before the outage.",
+            );
+            self.why.warnings.note(code, warning);
+        }
     }
 
     /// Takes a step that is meant for the raft node `to`. Each is on disk when this returns.
@@ -94,17 +123,52 @@ impl Components {
         Ok(())
     }
 
-    /// Lets a held survivor join the cluster that has continued from another.
-    pub(in crate::restore) async fn rejoin_if_held(&self, raft: &Raft) -> Result<(), DataDirError> {
+    /// Lets a survivor join the cluster that has continued from another, if the operator has compared
+    /// the two, or if it has no write to lose.
+    pub(in crate::restore) async fn follow_successor(
+        &self,
+        raft: &Raft,
+    ) -> Result<(), DataDirError> {
         let is_held = self.bootstrap().is_some_and(BootstrapDriver::is_held);
-        let Some(cluster) = self.membership.cluster().filter(|_| is_held) else {
+        let may_follow = is_held || raft.status().leader.is_none() && !met(self).is_empty();
+        let Some(cluster) = self.membership.cluster().filter(|_| may_follow) else {
             return Ok(());
         };
-        self.warn(WarningCode::RestoreWaiting, Some(held()));
-        if successor(cluster, &self.contacts(raft).await).is_some() {
+        if is_held {
+            self.warn(WarningCode::RestoreWaiting, Some(held()));
+        }
+        let contacts = self.contacts(raft).await;
+        if let Some(next) = successor(cluster, &contacts)
+            && (is_held || self.is_covered(raft, cluster, next, &contacts).await)
+        {
             self.give_up_data(cluster, raft).await?;
         }
         Ok(())
+    }
+
+    /// Whether `next` has all that this server has committed, and too few servers answer to commit more.
+    async fn is_covered(
+        &self,
+        raft: &Raft,
+        own: ClusterId,
+        next: ClusterId,
+        contacts: &[Contact],
+    ) -> bool {
+        let of = |cluster| {
+            contacts
+                .iter()
+                .filter(move |server| server.offer.cluster == Some(cluster))
+        };
+        let pool = self.router.pool().without_cluster();
+        let asked = of(next).map(|server| call::survivor().send(&pool, server.addr, TIMEOUT));
+        let answers = join_all(asked.collect::<Vec<_>>()).await;
+        let mut continued = answers
+            .iter()
+            .flatten()
+            .filter_map(|server| server.continued);
+        let status = raft.status();
+        (of(own).count() + 1) * 2 <= status.voters().count()
+            && continued.any(|continued| continued.covers(own, status.last_log.or(status.snapshot)))
     }
 
     /// Restarts as a new server. The start keeps the raft data in a folder.

@@ -4,15 +4,16 @@
 use std::path::Path;
 
 use quorate_autojoin::bootstrap::{Ledger, Predecessors};
-use quorate_backup::recovery::{Data, Succession};
+use quorate_backup::recovery::{Continuation, Data, Succession};
 use quorate_base::datadir::owner::Owner;
 use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::host::Location;
 use quorate_base::types::{ClusterId, RaftId};
 use quorate_raft::Peer;
 use quorate_raft::offline::{self, EntryId, StoredPeer, Upto};
 use serde::{Deserialize, Serialize};
 
-use super::{RecoverError, SUCCESSION, backup, peers_json};
+use super::{CONTINUATION, RecoverError, SUCCESSION, backup, peers_json};
 use crate::membership::cluster_id;
 use crate::server::{bootstrap, removed};
 
@@ -60,7 +61,7 @@ impl Intent {
     ///
     /// # Errors
     /// See [`RecoverError`]; call this again then.
-    pub fn carry_out(&self, dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
+    pub fn carry_out(&self, dir: &DataDir, path: &Path, now_ms: u64) -> Result<(), RecoverError> {
         let no_cluster = || RecoverError::NoCluster { dir: path.into() };
         let raft_id = dir.known_raft_id()?.ok_or_else(no_cluster)?;
         backup::make(path, &self.backup)?;
@@ -71,6 +72,15 @@ impl Intent {
         if self.from != self.to {
             cluster_id::store_predecessors(dir, &Predecessors::of(self.from, true))?;
             dir.store(SUCCESSION, &Succession::new(self.from, Data::Disk))?;
+            let last = offline::look(&Location::real(path), raft_id)?.last;
+            let continuation = Continuation {
+                from: self.from,
+                to: self.to,
+                // Several survivors still have to agree on the end of the log.
+                last: last.filter(|_| self.upto == Upto::Last),
+                at_ms: now_ms,
+            };
+            dir.store(CONTINUATION, &continuation)?;
         }
         dir.store(cluster_id::RECORD, &self.to)?;
         offline::write_snapshot(path, raft_id, &self.peers, self.upto)?;
@@ -92,6 +102,7 @@ mod tests {
     #[test]
     fn bytes_of_the_records_of_a_recovery_are_pinned() {
         quorate_formats::pin::<Intent>("record-recovery");
+        quorate_formats::pin::<Continuation>("record-continuation");
         quorate_formats::pin::<Ledger>("record-founding");
         quorate_formats::pin::<ClusterId>("record-cluster");
     }

@@ -18,6 +18,8 @@ use quorate_base::log::{info, warn};
 
 /// Name of the record of a succession that this server has to finish after a restart.
 pub(crate) const SUCCESSION: &str = "succession";
+/// Name of the record of the last recovery that has given this server's cluster a new id.
+pub(crate) const CONTINUATION: &str = "continuation";
 
 /// Takes back data that was set aside, if the operator has asked for that.
 /// Deletes a `peers.json` that was created before the server's first start, so that it is not
@@ -37,7 +39,7 @@ pub(crate) fn before_ids(dir: &DataDir) -> Result<(), RecoverError> {
 ///
 /// # Errors
 /// See [`RecoverError`]; the agent must not start then.
-pub(crate) fn at_start(dir: &DataDir) -> Result<(), RecoverError> {
+pub(crate) fn at_start(dir: &DataDir, now_ms: u64) -> Result<(), RecoverError> {
     let Some(path) = dir.path() else {
         return Ok(());
     };
@@ -49,7 +51,7 @@ pub(crate) fn at_start(dir: &DataDir) -> Result<(), RecoverError> {
     };
     warn!(target: "agent.server", former = %intent.from, cluster_id = %intent.to, backup = intent.backup,
         "continuing the cluster from this server's data");
-    let done = intent.carry_out(dir, path);
+    let done = intent.carry_out(dir, path, now_ms);
     done.map_err(|error| RecoverError::Unfinished(Box::new(error)))?;
     if intent.is_from_file {
         info!(target: "agent.server", "deleted peers.json file after successful recovery");

@@ -31,7 +31,8 @@ pub(super) fn run(
     }
     let Intent { from, to, .. } = recover::apply(dir).map_err(failed)?;
     world.out.line(format!(
-        "Start the server as before. It then continues cluster {from} as {to}"
+        "Start the server as before. It then continues cluster {from} as {to}, and the other survivors \
+         and the clients follow by themselves"
     ));
     Ok(())
 }

@@ -113,7 +113,7 @@ pub fn recover_quorum(run: &mut impl Run, family: char) -> Option<()> {
         // The server's start would do the second step, but only on a real disk.
         let intent = quorate_agent::recover::apply(dir).unwrap();
         let open = DataDir::open(Location::real(dir)).unwrap();
-        intent.carry_out(&open, dir).unwrap();
+        intent.carry_out(&open, dir, 0).unwrap();
     });
     world.start(survivor);
     for _ in 1..servers.len() {
