@@ -93,6 +93,8 @@ pub enum Obstacle {
     ServersRun(Vec<String>),
     /// This cluster has replaced the server's, and has a leader.
     SuccessorRuns(ClusterId),
+    /// This cluster and the server's both have a leader, and each has replaced the other.
+    ReplacedEachOther(ClusterId),
     /// The store names a successor, and the old cluster has no leader that could challenge it.
     ReplacedMinority,
     MajorityAnswers,
@@ -236,9 +238,19 @@ impl Planner<'_> {
                 manifest.is_some_and(|manifest| manifest.clusters().contains(&name.cluster));
             return require(is_related, Obstacle::UnfitSource).map(|()| Plan::ChangeBackup(name));
         }
-        let is_replaced = member.successor.is_some()
-            || member.is_fenced
+        let has_lost_store = member.is_fenced
             || manifest.is_some_and(|manifest| manifest.has_replaced(member.cluster, &facts.own));
+        // A successor that was given up still names its predecessor. Only the store knows which came last.
+        if let Some(other) = member
+            .successor
+            .filter(|next| facts.released.contains(next))
+        {
+            require(
+                has_lost_store || !member.has_leader(),
+                Obstacle::ReplacedEachOther(other),
+            )?;
+        }
+        let is_replaced = has_lost_store || member.successor.is_some();
         if is_replaced && choice.source != Source::Own {
             require(choice.source == Source::Newest, Obstacle::UnfitSource)?;
             let servers = member.servers.iter().map(|server| server.raft_id);

@@ -302,6 +302,18 @@ fn continuation_covers_only_logs_of_its_predecessor_that_raft_does_not_prefer() 
 }
 
 #[test]
+fn cluster_does_not_rejoin_a_successor_that_it_has_replaced_in_turn() {
+    let mut facts = serving();
+    member(&mut facts).successor = Some(OTHER);
+    facts.released = [OTHER].into();
+    let found = obstacle(&facts, Source::Newest);
+    assert_eq!(found, Obstacle::ReplacedEachOther(OTHER));
+    member(&mut facts).is_fenced = true;
+    let planned = plan(&facts, Choice::default());
+    assert!(matches!(planned, Ok(Plan::Rejoin(_))));
+}
+
+#[test]
 fn store_is_not_taken_from_a_cluster_whose_servers_answer() {
     let mut facts = serving();
     facts.manifest = Some(Manifest::new(OTHER));

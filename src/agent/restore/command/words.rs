@@ -114,6 +114,12 @@ fn case(succession: &Succession, has_survivors: bool, survey: &Survey) -> (Strin
             case,
             "If a copy of these servers runs, stop it first. Then:",
         )
+    } else if survey.facts.released.contains(&succession.old) {
+        let case = format!("Cluster {own} has replaced {lost}, and does not have its store yet.");
+        (
+            case,
+            "That follows by itself within minutes, unless `quorate status` names an obstacle. In that case:",
+        )
     } else {
         let case = format!("Cluster {lost} has clients or backups beside this cluster, {own}.");
         (case, STOP_IT)
@@ -210,6 +216,10 @@ fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
         ),
         Obstacle::SuccessorRuns(successor) => format!(
             "cluster {successor} has replaced this one, and has a leader. Stop its servers first, or leave out -keep"
+        ),
+        Obstacle::ReplacedEachOther(other) => format!(
+            "this cluster and {other} have each replaced the other. Run this command on a server of the one \
+             to give up. If no store records which that is, stop most of its servers first"
         ),
         Obstacle::ReplacedMinority => "the store records that this cluster was replaced. Start most of its \
             servers, so that the successor can object. Add -force only if the successor is gone for good"
