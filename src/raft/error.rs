@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::config::ConfigError;
 use super::log::LogError;
 use super::snapshot::SnapshotError;
-use super::type_config::{Peer, TypeConfig};
+use super::type_config::TypeConfig;
 
 /// Raft cannot start, or has stopped.
 #[derive(Debug, thiserror::Error)]
@@ -51,20 +51,13 @@ impl RaftError {
 /// A write that was not confirmed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    /// This node is not the leader; nothing was written.
+    /// This node is not the leader, or cannot reach a quorum; nothing was written.
     #[error("this server is not the raft leader")]
-    NotLeader {
-        /// The leader as far as this node knows. `None` if there is no leader, or if this node is
-        /// the leader but cannot reach a quorum.
-        leader: Option<Peer>,
-    },
+    NotLeader,
     /// The write may or may not be committed. Either leadership was lost during the write, or no
     /// quorum confirmed the write within 10 s.
     #[error("no quorum confirmed the write; it may or may not have been done")]
-    Uncertain {
-        /// The leader as far as this node knows.
-        leader: Option<Peer>,
-    },
+    Uncertain,
     /// The command is larger than a log entry may be; nothing was written.
     #[error("a command of {bytes} bytes is larger than {max}")]
     TooLarge {
@@ -83,10 +76,7 @@ pub enum WriteError {
 pub enum ReadError {
     /// This node is not the leader.
     #[error("this server is not the raft leader")]
-    NotLeader {
-        /// The leader as far as this node knows.
-        leader: Option<Peer>,
-    },
+    NotLeader,
     /// This node considers itself the leader, but no quorum confirmed its leadership in time.
     #[error("no quorum confirmed the raft leader")]
     NoQuorum,
@@ -100,17 +90,11 @@ pub enum ReadError {
 pub enum MembershipError {
     /// This node is not the leader; nothing was changed.
     #[error("this server is not the raft leader")]
-    NotLeader {
-        /// The leader as far as this node knows.
-        leader: Option<Peer>,
-    },
+    NotLeader,
     /// The membership change may or may not be committed. Either leadership was lost during the
     /// change, or no quorum confirmed the change within 10 s.
     #[error("no quorum confirmed the change; it may or may not have been made")]
-    Uncertain {
-        /// The leader as far as this node knows.
-        leader: Option<Peer>,
-    },
+    Uncertain,
     /// Another membership change is not committed yet; try again.
     #[error("another raft configuration change is in progress")]
     InProgress,
@@ -143,10 +127,7 @@ pub enum MembershipError {
 pub enum TransferError {
     /// This node is not the leader.
     #[error("this server is not the raft leader")]
-    NotLeader {
-        /// The leader as far as this node knows.
-        leader: Option<Peer>,
-    },
+    NotLeader,
     /// No other voter has responded recently, or the requested target is not a responsive voter.
     #[error("no other voter can take over leadership")]
     NoTarget,
@@ -226,21 +207,16 @@ type Openraft<E> = OpenraftError<TypeConfig, E>;
 
 impl From<Openraft<ClientWriteError<TypeConfig>>> for WriteError {
     fn from(error: Openraft<ClientWriteError<TypeConfig>>) -> Self {
-        let refused = match error {
-            OpenraftError::APIError(refused) => refused,
-            OpenraftError::Fatal(fatal) => return Self::Stopped(root_cause(&fatal)),
-        };
-        match refused {
-            ClientWriteError::ForwardToLeader(forward) => Self::NotLeader {
-                leader: forward.leader_node,
-            },
-            ClientWriteError::LogEntryDiscarded(forward) => Self::Uncertain {
-                leader: forward.leader_node,
-            },
-            // An ordinary write should not cause these two errors. Both mean that nothing was
+        match error {
+            OpenraftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => Self::Uncertain,
+            // An ordinary write should not cause the last two errors. Both mean that nothing was
             // written, so return an error that allows a retry.
-            ClientWriteError::ChangeMembershipError(_)
-            | ClientWriteError::PreconditionFailed(_) => Self::NotLeader { leader: None },
+            OpenraftError::APIError(
+                ClientWriteError::ForwardToLeader(_)
+                | ClientWriteError::ChangeMembershipError(_)
+                | ClientWriteError::PreconditionFailed(_),
+            ) => Self::NotLeader,
+            OpenraftError::Fatal(fatal) => Self::Stopped(root_cause(&fatal)),
         }
     }
 }
@@ -248,11 +224,7 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for WriteError {
 impl From<Openraft<LinearizableReadError<TypeConfig>>> for ReadError {
     fn from(error: Openraft<LinearizableReadError<TypeConfig>>) -> Self {
         match error {
-            OpenraftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
-                Self::NotLeader {
-                    leader: forward.leader_node,
-                }
-            }
+            OpenraftError::APIError(LinearizableReadError::ForwardToLeader(_)) => Self::NotLeader,
             OpenraftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => Self::NoQuorum,
             OpenraftError::Fatal(fatal) => Self::Stopped(root_cause(&fatal)),
         }
@@ -266,14 +238,8 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for MembershipError {
             OpenraftError::Fatal(fatal) => return Self::Stopped(root_cause(&fatal)),
         };
         let change = match refused {
-            ClientWriteError::ForwardToLeader(forward) => {
-                let leader = forward.leader_node;
-                return Self::NotLeader { leader };
-            }
-            ClientWriteError::LogEntryDiscarded(forward) => {
-                let leader = forward.leader_node;
-                return Self::Uncertain { leader };
-            }
+            ClientWriteError::ForwardToLeader(_) => return Self::NotLeader,
+            ClientWriteError::LogEntryDiscarded(_) => return Self::Uncertain,
             ClientWriteError::PreconditionFailed(_) => return Self::InProgress,
             ClientWriteError::ChangeMembershipError(change) => change,
         };

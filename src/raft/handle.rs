@@ -239,13 +239,13 @@ impl Raft {
             let _room = room;
             raft.commit(command).await
         });
-        let uncertain = Err(WriteError::Uncertain { leader: None });
-        committing.await.unwrap_or(uncertain)
+        committing.await.unwrap_or(Err(WriteError::Uncertain))
     }
 
     async fn commit(&self, command: Arc<Command>) -> Result<Written, WriteError> {
-        self.may_lead()
-            .map_err(|leader| WriteError::NotLeader { leader })?;
+        if !self.may_lead() {
+            return Err(WriteError::NotLeader);
+        }
         self.await_lease().await;
         let applied = super::measure::write(&command);
         let writing = Box::pin(async {
@@ -254,17 +254,14 @@ impl Raft {
         });
         match timeout(COMMIT_TIMEOUT, writing).await {
             Ok(written) => Ok(written.inspect(|_| applied())?.data),
-            Err(Elapsed { .. }) => Err(WriteError::Uncertain { leader: None }),
+            Err(Elapsed { .. }) => Err(WriteError::Uncertain),
         }
     }
 
-    /// Fails with the leader, if one is known, when this node certainly does not lead. openraft would
-    /// say the same, but its core task may be waiting for the disk.
-    fn may_lead(&self) -> Result<(), Option<Peer>> {
-        if self.role() == ServerState::Follower || self.inner.inbox.disks.is_saving_vote() {
-            return Err(self.status().leader.map(|(_, peer)| peer));
-        }
-        Ok(())
+    /// Returns `false` if this node certainly does not lead. openraft would report the same, but its
+    /// core task may be waiting for the disk.
+    fn may_lead(&self) -> bool {
+        self.role() != ServerState::Follower && !self.inner.inbox.disks.is_saving_vote()
     }
 
     /// Waits until this leader's lease is valid, that is, until a quorum has recently acknowledged
@@ -314,8 +311,9 @@ impl Raft {
         &self,
         option: LinearizerOption,
     ) -> Result<Linearizer<TypeConfig>, ReadError> {
-        self.may_lead()
-            .map_err(|leader| ReadError::NotLeader { leader })?;
+        if !self.may_lead() {
+            return Err(ReadError::NotLeader);
+        }
         // On a slow link, confirming leadership can take two round trips. A heartbeat that is
         // already in flight must return before a new heartbeat is sent.
         let max_wait = self.inner.timers.lease() * 2;

@@ -36,15 +36,16 @@ impl Raft {
     /// # Errors
     /// See [`MembershipError`].
     pub async fn add_learner(&self, id: RaftId, peer: Peer) -> Result<(), MembershipError> {
-        if self.leading().map_err(not_leader)?.peer(id).is_some() {
+        if self.leading()?.peer(id).is_some() {
             return Ok(());
         }
         // Replication starts before the change commits, and binds the learner to this cluster for
         // good. A lease outlasts the loss of the quorum, so ask the voters.
         match Box::pin(self.confirm_leadership(ReadPolicy::ReadIndex.into())).await {
             Ok(_) => {}
-            Err(ReadError::NotLeader { leader }) => return Err(not_leader(leader)),
-            Err(ReadError::NoQuorum) => return Err(not_leader(None)),
+            Err(ReadError::NotLeader | ReadError::NoQuorum) => {
+                return Err(MembershipError::NotLeader);
+            }
             Err(ReadError::Stopped(reason)) => return Err(MembershipError::Stopped(reason)),
         }
         let add = |members: &mut Members| drop(members.nodes.insert(id, peer));
@@ -58,7 +59,7 @@ impl Raft {
     /// # Errors
     /// See [`MembershipError`].
     pub async fn promote(&self, id: RaftId) -> Result<(), MembershipError> {
-        let status = self.leading().map_err(not_leader)?;
+        let status = self.leading()?;
         let peer = status.peer(id).ok_or(MembershipError::Unknown { id })?;
         if peer.is_voter {
             return Ok(());
@@ -79,7 +80,7 @@ impl Raft {
     /// Makes a voter other than the leader a learner. The caller must check that the remaining
     /// voters can form a quorum.
     pub async fn demote(&self, id: RaftId) -> Result<(), MembershipError> {
-        self.leading().map_err(not_leader)?;
+        self.leading()?;
         let demote = |members: &mut Members| {
             members.voters.remove(&id);
         };
@@ -93,7 +94,7 @@ impl Raft {
     /// # Errors
     /// See [`MembershipError`].
     pub async fn remove(&self, id: RaftId) -> Result<(), MembershipError> {
-        let status = self.leading().map_err(not_leader)?;
+        let status = self.leading()?;
         if status.peer(id).is_none() {
             return Ok(());
         }
@@ -114,7 +115,7 @@ impl Raft {
     /// # Errors
     /// See [`MembershipError`].
     pub async fn update_peer(&self, id: RaftId, peer: Peer) -> Result<(), MembershipError> {
-        let status = self.leading().map_err(not_leader)?;
+        let status = self.leading()?;
         let known = status.peer(id).ok_or(MembershipError::Unknown { id })?;
         if known.peer == peer {
             return Ok(());
@@ -133,9 +134,10 @@ impl Raft {
     /// # Errors
     /// See [`TransferError`].
     pub async fn transfer_leader(&self, to: Option<RaftId>) -> Result<(), TransferError> {
-        let status = self
-            .leading()
-            .map_err(|leader| TransferError::NotLeader { leader })?;
+        let status = self.status();
+        if !status.is_leader() {
+            return Err(TransferError::NotLeader);
+        }
         let candidates = status.voters().filter(|peer| {
             peer.id != status.id
                 && to.is_none_or(|to| to == peer.id)
@@ -178,14 +180,13 @@ impl Raft {
         }
     }
 
-    /// Returns the raft status if this node is the leader. Otherwise the error holds the leader, if
-    /// one is known.
-    fn leading(&self) -> Result<Status, Option<Peer>> {
+    /// Returns the raft status if this node is the leader.
+    fn leading(&self) -> Result<Status, MembershipError> {
         let status = self.status();
         if status.is_leader() {
             Ok(status)
         } else {
-            Err(status.leader.map(|(_, peer)| peer))
+            Err(MembershipError::NotLeader)
         }
     }
 
@@ -232,10 +233,6 @@ async fn confirmed<R>(
 ) -> Result<(), MembershipError> {
     match tokio::time::timeout(COMMIT_TIMEOUT, Box::pin(changing)).await {
         Ok(result) => result.map(drop).map_err(MembershipError::from),
-        Err(Elapsed { .. }) => Err(MembershipError::Uncertain { leader: None }),
+        Err(Elapsed { .. }) => Err(MembershipError::Uncertain),
     }
-}
-
-const fn not_leader(leader: Option<Peer>) -> MembershipError {
-    MembershipError::NotLeader { leader }
 }

@@ -173,7 +173,7 @@ async fn write_without_quorum_is_uncertain() {
     let old = leader(&nodes).await;
     cluster.net.isolate(old.status().id, &ids);
     let written = within(old.write(set("lost", "x"))).await;
-    assert_eq!(written, Err(WriteError::Uncertain { leader: None }));
+    assert_eq!(written, Err(WriteError::Uncertain));
 }
 
 #[tokio::test]

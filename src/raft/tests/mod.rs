@@ -64,7 +64,7 @@ async fn put_through_any(nodes: &[Raft], key: &str) {
                 .await
             {
                 Ok(_) => return,
-                Err(WriteError::NotLeader { .. } | WriteError::Uncertain { .. }) => {}
+                Err(WriteError::NotLeader | WriteError::Uncertain) => {}
                 Err(error) => panic!("{error}"),
             }
             tokio::task::yield_now().await;

@@ -44,7 +44,7 @@ async fn leader_that_just_lost_its_quorum_adds_no_learner() {
     let added = leading.add_learner(id(4), peer(id(4))).await;
     assert_eq!(newcomer.status().last_log, None);
     assert_eq!(leading.status().peer(id(4)), None);
-    assert_eq!(added, Err(MembershipError::NotLeader { leader: None }));
+    assert_eq!(added, Err(MembershipError::NotLeader));
 }
 
 #[tokio::test]
@@ -127,10 +127,7 @@ async fn leadership_is_handed_over_without_waiting_for_a_timeout() {
         began.elapsed()
     );
     let refused = within(old.write(set("x", "y"))).await;
-    assert!(
-        matches!(refused, Err(WriteError::NotLeader { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(WriteError::NotLeader)), "{refused:?}");
 }
 
 #[tokio::test]
@@ -227,10 +224,9 @@ async fn follower_refuses_changes_and_names_the_leader() {
         status.leader.is_some()
     })
     .await;
-    let leader = Some(peer(leading.status().id));
-    let refused = MembershipError::NotLeader {
-        leader: leader.clone(),
-    };
+    let leader = leading.status().id;
+    assert_eq!(follower.status().leader, Some((leader, peer(leader))));
+    let refused = MembershipError::NotLeader;
     assert_eq!(within(follower.promote(id(2))).await, Err(refused.clone()));
     assert_eq!(within(follower.remove(id(2))).await, Err(refused.clone()));
     assert_eq!(
@@ -238,5 +234,5 @@ async fn follower_refuses_changes_and_names_the_leader() {
         Err(refused)
     );
     let transfer = within(follower.transfer_leader(None)).await;
-    assert_eq!(transfer, Err(TransferError::NotLeader { leader }));
+    assert_eq!(transfer, Err(TransferError::NotLeader));
 }

@@ -36,9 +36,10 @@ async fn follower_refuses_a_barrier_and_names_the_leader() {
     .await;
     for freshness in [Freshness::Lease, Freshness::Quorum] {
         let refused = within(follower.read_barrier(freshness)).await.unwrap_err();
-        let leader = Some(peer(leading.status().id));
-        assert_eq!(refused, ReadError::NotLeader { leader });
+        assert_eq!(refused, ReadError::NotLeader);
     }
+    let leader = leading.status().id;
+    assert_eq!(follower.status().leader, Some((leader, peer(leader))));
 }
 
 #[tokio::test(start_paused = true)]

@@ -72,10 +72,7 @@ async fn discarded_pending_writes_end_wait() {
     for written in writing {
         let refused = within(written).await.unwrap();
         assert!(
-            matches!(
-                refused,
-                Err(WriteError::NotLeader { .. } | WriteError::Uncertain { .. })
-            ),
+            matches!(refused, Err(WriteError::NotLeader | WriteError::Uncertain)),
             "{refused:?}"
         );
     }

@@ -143,14 +143,15 @@ async fn leader_with_a_hung_disk_hands_over_and_names_its_successor() {
         }
     });
     for error in join_all(writers).await {
-        assert!(matches!(error, WriteError::NotLeader { .. }), "{error}");
+        assert_eq!(error, WriteError::NotLeader);
     }
     let new = leader(&servers.nodes[1..]).await;
     sleep(Duration::from_millis(100)).await;
     serves(&new, &servers.nodes).await;
-    let leader = Some(peer(new.status().id));
+    let leader = new.status().id;
+    assert_eq!(old.status().leader, Some((leader, peer(leader))));
     let read = old.read_barrier(Freshness::Lease).await;
-    assert_eq!(read, Err(ReadError::NotLeader { leader }));
+    assert_eq!(read, Err(ReadError::NotLeader));
     assert!(old.is_frozen() && old.state_age() > Some(SyncTimes::HUNG));
     let back = new.transfer_leader(Some(id(1))).await;
     assert_eq!(back, Err(TransferError::NoTarget));

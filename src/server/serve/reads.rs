@@ -502,7 +502,7 @@ pub(super) async fn barrier(raft: &Raft, freshness: Freshness) -> Result<(), Rej
     raft.read_barrier(freshness)
         .await
         .map_err(|error| match error {
-            ReadError::NotLeader { .. } => Response::NotLeader,
+            ReadError::NotLeader => Response::NotLeader,
             // Return a retryable error: quorum may be restored or a new leader elected shortly.
             ReadError::NoQuorum => failed(NodeError::NoLeader),
             ReadError::Stopped(_) => failed(NodeError::Failed(error.to_string())),

@@ -48,7 +48,7 @@ pub(crate) async fn remove(
         "removing server from the raft configuration");
     match raft.write(Command::RemoveServer(removal(id))).await {
         Ok(_noted) => {}
-        Err(WriteError::NotLeader { .. }) => return Response::NotLeader,
+        Err(WriteError::NotLeader) => return Response::NotLeader,
         Err(error) => return Response::Failed(NodeError::Failed(error.to_string())),
     }
     match raft.remove(id).await {
@@ -88,7 +88,7 @@ pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
     }
     let text = match raft.transfer_leader(target).await {
         Ok(()) => return Response::Changed,
-        Err(TransferError::NotLeader { .. }) => return Response::NotLeader,
+        Err(TransferError::NotLeader) => return Response::NotLeader,
         Err(TransferError::NoTarget) => "cannot find peer".to_owned(),
         Err(TransferError::TimedOut { .. }) => "leadership transfer timeout".to_owned(),
         Err(error) => error.to_string(),

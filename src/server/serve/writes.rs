@@ -133,7 +133,7 @@ impl Writes {
                 )))
             }
             Ok(applied) => Response::Written(applied),
-            Err(WriteError::NotLeader { .. }) => Response::NotLeader,
+            Err(WriteError::NotLeader) => Response::NotLeader,
             Err(error) => Response::Failed(NodeError::Failed(error.to_string())),
         }
     }
