@@ -14,8 +14,8 @@ use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
+use super::Failure;
 use super::outages::Outages;
-use super::{Failure, Invalid};
 
 /// How long one request may take. A login makes at most two.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -31,15 +31,15 @@ pub(super) struct Fetcher {
 }
 
 /// Parses the URL in the setting `name`. The error omits the text, which may hold a password.
-pub(super) fn url(name: &str, text: &str) -> Result<Url, Invalid> {
+pub(super) fn url(name: &str, text: &str) -> Result<Url, String> {
     let url = Url::parse(text).ok();
     url.filter(|url| matches!(url.scheme(), "http" | "https"))
-        .ok_or_else(|| Invalid(format!("{name} must be an http or https URL")))
+        .ok_or_else(|| format!("{name} must be an http or https URL"))
 }
 
 impl Fetcher {
     /// Trusts the certificates in `pem`, or those of the operating system if it is empty.
-    pub(super) fn new(pem: &str) -> Result<Self, Invalid> {
+    pub(super) fn new(pem: &str) -> Result<Self, String> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
         if roots.is_empty() && !pem.is_empty() {

@@ -6,7 +6,7 @@ use reqwest::{Method, Request, Url};
 use serde_json::{Value, json};
 
 use super::fetch::{self, Fetcher};
-use super::{Claims, Failure, Invalid, refused};
+use super::{Claims, Failure, refused};
 
 /// The annotation of a service account that replaces its name, as in Consul.
 const NAME_ANNOTATION: &str = "/metadata/annotations/consul.hashicorp.com~1service-name";
@@ -28,9 +28,9 @@ enum Reviewer {
 }
 
 impl Kubernetes {
-    pub(super) fn new(config: &mut Loose, is_enrolment: bool) -> Result<Self, Invalid> {
+    pub(super) fn new(config: &mut Loose, is_enrolment: bool) -> Result<Self, String> {
         let mut required = |name: &str| match config.text(name)? {
-            text if text.is_empty() => Err(Invalid(format!("Config.{name} is required"))),
+            text if text.is_empty() => Err(format!("Config.{name} is required")),
             text => Ok(text),
         };
         let (mut host, ca) = (required("Host")?, required("CACert")?);

@@ -22,7 +22,7 @@ pub use aws::sign::{Credentials, Signer};
 pub use azure::AzureProof;
 pub use claims::Claims;
 
-use quorate_base::types::{Loose, LooseError};
+use quorate_base::types::Loose;
 
 /// Maximum size of a proof, in bytes. Azure's tokens with 200 groups have about 12 KiB.
 const BEARER_BYTES_MAX: usize = 32 << 10;
@@ -52,21 +52,6 @@ fn refused(reason: impl Into<String>) -> Failure {
     Failure::Refused(reason.into())
 }
 
-/// What is wrong with the configuration of a verifier.
-struct Invalid(String);
-
-impl From<LooseError> for Invalid {
-    fn from(error: LooseError) -> Self {
-        Self(error.to_string())
-    }
-}
-
-impl From<&str> for Invalid {
-    fn from(reason: &str) -> Self {
-        Self(reason.to_owned())
-    }
-}
-
 /// The verifier of one auth method. Keep it between logins: it caches keys and connections.
 pub struct Verifier(Method);
 
@@ -83,7 +68,7 @@ impl Verifier {
     /// # Errors
     /// The type is unknown, or a field is missing, invalid or unknown.
     pub fn new(kind: &str, config: &Value) -> Result<Self, String> {
-        Self::parse(kind, config, false).map_err(|Invalid(reason)| reason)
+        Self::parse(kind, config, false)
     }
 
     /// Like [`Self::new`], for a rule in the server's own configuration. A JWT needs `exp`. AWS
@@ -91,10 +76,10 @@ impl Verifier {
     /// reads the reviewer's token from `TokenFile`, and ignores annotations. The type `azure`
     /// exists only here.
     pub fn for_enrolment(kind: &str, config: &Value) -> Result<Self, String> {
-        Self::parse(kind, config, true).map_err(|Invalid(reason)| reason)
+        Self::parse(kind, config, true)
     }
 
-    fn parse(kind: &str, config: &Value, is_enrolment: bool) -> Result<Self, Invalid> {
+    fn parse(kind: &str, config: &Value, is_enrolment: bool) -> Result<Self, String> {
         let mut config = Loose::new(config.clone())?;
         let method = match kind {
             "jwt" => Method::Jwt(jwt::Jwt::new(&mut config, is_enrolment)?.into()),
@@ -108,7 +93,7 @@ impl Verifier {
         // A misspelt `BoundIssuer` would otherwise trust every issuer.
         let mut remaining = config.remaining();
         match remaining.find(|(_, value)| !quorate_base::types::is_blank(value)) {
-            Some((name, _)) => Err(Invalid(format!("{name:?} is not a setting of {kind}"))),
+            Some((name, _)) => Err(format!("{name:?} is not a setting of {kind}")),
             None => Ok(Self(method)),
         }
     }

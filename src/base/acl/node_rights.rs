@@ -24,9 +24,9 @@ impl NodeRights {
     /// Takes the fields `services`, `policies` and `dns` out of a rule or a request.
     pub fn take_from(block: &mut Loose) -> Result<Self, String> {
         let rights = Self {
-            services: block.texts("services").map_err(|it| it.to_string())?,
-            policies: block.texts("policies").map_err(|it| it.to_string())?,
-            dns: block.flag("dns").map_err(|it| it.to_string())?,
+            services: block.texts("services")?,
+            policies: block.texts("policies")?,
+            dns: block.flag("dns")?,
         };
         rights.check().map(|()| rights)
     }

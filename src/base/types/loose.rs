@@ -24,6 +24,12 @@ pub struct LooseError {
     pub found: &'static str,
 }
 
+impl From<LooseError> for String {
+    fn from(error: LooseError) -> Self {
+        error.to_string()
+    }
+}
+
 /// A JSON object whose fields are parsed leniently. Reading a field removes it, so the caller can
 /// find unrecognized fields by looking at what is left.
 #[derive(Debug, Clone, Default)]

@@ -9,7 +9,7 @@ use quorate_base::types::{Loose, aws_domain};
 use reqwest::{Method, Request, StatusCode, Url};
 
 use super::fetch::{self, Fetcher, throttled, unavailable};
-use super::{Claims, Failure, Invalid, refused};
+use super::{Claims, Failure, refused};
 use signed::Signed;
 use xml::Document;
 
@@ -34,7 +34,7 @@ pub(super) struct Aws {
 }
 
 impl Aws {
-    pub(super) fn new(config: &mut Loose, trusts_all: bool) -> Result<Self, Invalid> {
+    pub(super) fn new(config: &mut Loose, trusts_all: bool) -> Result<Self, String> {
         let mut endpoint = |name| match config.text(name)? {
             text if text.is_empty() => Ok(None),
             text => fetch::url(name, &text).map(Some),
@@ -63,7 +63,7 @@ impl Aws {
         for arn in &it.principals {
             let plain = arn.strip_suffix('*').unwrap_or(arn);
             if plain.contains('*') || Arn::parse(plain).is_none() {
-                return Err(Invalid(format!("invalid principal ARN {arn:?}")));
+                return Err(format!("invalid principal ARN {arn:?}"));
             }
         }
         let has_wildcard = it.principals.iter().any(|arn| arn.ends_with('*'));

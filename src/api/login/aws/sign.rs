@@ -51,7 +51,7 @@ impl Signer {
     pub async fn bearer_with_entity(&self) -> Result<String, Failure> {
         let sts = self.sts()?;
         let own = super::Signed::from_bearer(&self.bearer(None)?)?;
-        let fetcher = Fetcher::new("").map_err(|invalid| refused(invalid.0))?;
+        let fetcher = Fetcher::new("").map_err(refused)?;
         let document = send(&fetcher, own.rebuild("sts", Some(&sts), &[])?).await?;
         let mut claims = Claims::aws();
         read_caller(&document, &mut claims).ok_or_else(|| refused("STS names no user or role"))?;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::jwt::Jwt;
-use super::{Claims, Failure, Invalid, refused};
+use super::{Claims, Failure, refused};
 use document::Signed;
 use signer::Trust;
 
@@ -48,7 +48,7 @@ pub(super) struct Azure {
 }
 
 impl Azure {
-    pub(super) fn new(config: &mut Loose) -> Result<Self, Invalid> {
+    pub(super) fn new(config: &mut Loose) -> Result<Self, String> {
         let (issuers, audiences) = (config.texts("Issuers")?, config.texts("Audiences")?);
         let tokens = issuers.iter().map(|issuer| {
             let config = json!({
@@ -59,7 +59,7 @@ impl Azure {
             Jwt::new(&mut Loose::new(config)?, true)
         });
         Ok(Self {
-            tokens: tokens.collect::<Result<_, Invalid>>()?,
+            tokens: tokens.collect::<Result<_, String>>()?,
             trust: Trust::new(&issuers, &config.text("CACert")?)?,
         })
     }

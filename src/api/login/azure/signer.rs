@@ -18,7 +18,7 @@ use x509_parser::oid_registry::OID_PKIX_ACCESS_DESCRIPTOR_CA_ISSUERS;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::login::fetch::{self, Fetcher, unavailable};
-use crate::login::{Failure, Invalid, refused};
+use crate::login::{Failure, refused};
 
 /// The service's domains in the public cloud, in Azure Government and in China.
 const SERVICES: [&str; 3] = [
@@ -44,7 +44,7 @@ pub(super) struct Trust {
 
 impl Trust {
     /// Trusts the CAs in `pem`, or those of the operating system if it is empty.
-    pub(super) fn new(issuers: &[String], pem: &str) -> Result<Self, Invalid> {
+    pub(super) fn new(issuers: &[String], pem: &str) -> Result<Self, String> {
         let issuers = issuers.iter().map(|it| fetch::url("issuer", it));
         let issuers: Vec<Url> = issuers.collect::<Result<_, _>>()?;
         Ok(Self {

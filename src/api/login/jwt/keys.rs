@@ -19,8 +19,8 @@ use x509_parser::oid_registry::{
 };
 use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo, X509Certificate};
 
+use crate::login::Failure;
 use crate::login::fetch::{self, Fetcher, unavailable};
-use crate::login::{Failure, Invalid};
 
 /// How long fetched keys are used. A key that the issuer withdraws works for this long.
 const LIFETIME: Duration = Duration::from_mins(15);
@@ -65,7 +65,7 @@ pub(super) struct Remote {
 type Fetched = Result<Arc<KeySet>, Failure>;
 
 impl Keys {
-    pub(super) fn new(config: &mut Loose) -> Result<Self, Invalid> {
+    pub(super) fn new(config: &mut Loose) -> Result<Self, String> {
         let pems = config.texts("JWTValidationPubKeys")?;
         let (jwks, discovery) = (config.text("JWKSURL")?, config.text("OIDCDiscoveryURL")?);
         let (name, url, ca) = match (pems.is_empty(), jwks.is_empty(), discovery.is_empty()) {
@@ -88,7 +88,7 @@ impl Keys {
         })))
     }
 
-    fn configured(pems: &[String]) -> Result<Self, Invalid> {
+    fn configured(pems: &[String]) -> Result<Self, String> {
         let keys = pems.iter().map(|pem| Some((None, from_pem(pem)?)));
         let keys = keys.collect::<Option<_>>();
         let keys = keys.ok_or("JWTValidationPubKeys must hold public keys in PEM format")?;

@@ -13,7 +13,7 @@ use jsonwebtoken::{Algorithm, AlgorithmFamily, Validation};
 use quorate_base::types::{Loose, duration};
 use serde_json::Value;
 
-use super::{Claims, Failure, Invalid, refused};
+use super::{Claims, Failure, refused};
 use keys::{KeySet, Keys};
 
 /// Consul's default for `ClockSkewLeeway`.
@@ -39,12 +39,12 @@ pub(super) struct Jwt {
 }
 
 impl Jwt {
-    pub(super) fn new(config: &mut Loose, needs_expiry: bool) -> Result<Self, Invalid> {
+    pub(super) fn new(config: &mut Loose, needs_expiry: bool) -> Result<Self, String> {
         crypto::install();
         let algorithms = config.texts("JWTSupportedAlgs")?;
         let algorithms = algorithms.iter().map(|name| {
             let algorithm = name.parse().ok().filter(|it| has_public_key(*it));
-            algorithm.ok_or_else(|| Invalid(format!("unsupported algorithm {name:?}")))
+            algorithm.ok_or_else(|| format!("unsupported algorithm {name:?}"))
         });
         Ok(Self {
             keys: Keys::new(config)?,
@@ -224,10 +224,10 @@ fn mappings(
     config: &mut Loose,
     setting: &str,
     prefix: &str,
-) -> Result<BTreeMap<String, String>, Invalid> {
+) -> Result<BTreeMap<String, String>, String> {
     let mut mappings = config.map(setting)?;
     if mappings.values().collect::<BTreeSet<_>>().len() < mappings.len() {
-        return Err(Invalid(format!("{setting} maps two claims to one name")));
+        return Err(format!("{setting} maps two claims to one name"));
     }
     for target in mappings.values_mut() {
         *target = format!("{prefix}.{target}");
@@ -236,13 +236,13 @@ fn mappings(
 }
 
 /// Reads a duration for which zero means the default, and a negative value means zero.
-fn leeway(config: &mut Loose, setting: &str, default: Duration) -> Result<Duration, Invalid> {
+fn leeway(config: &mut Loose, setting: &str, default: Duration) -> Result<Duration, String> {
     let value = config.take(setting).filter(|value| value != "");
     let value = value.unwrap_or_else(|| 0.into());
     if value.to_string().trim_start_matches('"').starts_with('-') {
         return Ok(Duration::ZERO);
     }
     let leeway = duration::from_json(&value);
-    let leeway = leeway.ok_or_else(|| Invalid(format!("{setting} is an invalid duration")))?;
+    let leeway = leeway.ok_or_else(|| format!("{setting} is an invalid duration"))?;
     Ok(if leeway.is_zero() { default } else { leeway })
 }
