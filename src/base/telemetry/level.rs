@@ -23,11 +23,8 @@ pub enum Level {
 
 /// The error for an unknown log level name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a log level; use trace, debug, info, warn or error")]
-pub struct LevelError {
-    /// The rejected input.
-    pub text: String,
-}
+#[error("`{0}` is not a log level; use trace, debug, info, warn or error")]
+pub struct LevelError(String);
 
 impl Level {
     /// The name, in lower case.
@@ -81,9 +78,7 @@ impl FromStr for Level {
             "info" => Ok(Self::Info),
             "warn" => Ok(Self::Warn),
             "error" | "err" => Ok(Self::Error),
-            _ => Err(LevelError {
-                text: text.to_owned(),
-            }),
+            _ => Err(LevelError(text.to_owned())),
         }
     }
 }

@@ -273,11 +273,8 @@ impl fmt::Display for Health {
 
 /// The error returned when parsing an unknown health status.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not passing, warning or critical")]
-pub struct HealthError {
-    /// The rejected input.
-    pub text: String,
-}
+#[error("`{0}` is not passing, warning or critical")]
+pub struct HealthError(String);
 
 impl FromStr for Health {
     type Err = HealthError;
@@ -287,9 +284,7 @@ impl FromStr for Health {
             "passing" => Ok(Self::Passing),
             "warning" => Ok(Self::Warning),
             "critical" => Ok(Self::Critical),
-            _ => Err(HealthError {
-                text: text.to_owned(),
-            }),
+            _ => Err(HealthError(text.to_owned())),
         }
     }
 }

@@ -9,11 +9,8 @@ use uuid::{Builder, Uuid};
 
 /// A string that is not an id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a UUID such as 8a0c4f7e-1111-2222-3333-444455556666")]
-pub struct IdError {
-    /// The rejected input.
-    pub text: String,
-}
+#[error("`{0}` is not a UUID such as 8a0c4f7e-1111-2222-3333-444455556666")]
+pub struct IdError(String);
 
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident) => {
@@ -60,7 +57,7 @@ macro_rules! id {
                 // Consul accepts only the form with hyphens.
                 match text.parse::<Hyphenated>() {
                     Ok(uuid) => Ok(Self(uuid.into_uuid().as_u128())),
-                    Err(_) => Err(IdError { text: text.to_owned() }),
+                    Err(_) => Err(IdError(text.to_owned())),
                 }
             }
         }

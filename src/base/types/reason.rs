@@ -38,11 +38,8 @@ impl Stage {
 
 /// The error returned when parsing an unknown reason code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a reason code in this version")]
-pub struct ReasonError {
-    /// The rejected input.
-    pub text: String,
-}
+#[error("`{0}` is not a reason code in this version")]
+pub struct ReasonError(String);
 
 macro_rules! reasons {
     ($($name:ident, $stage:ident, $code:literal, $meaning:literal, $advice:literal;)*) => {
@@ -252,9 +249,7 @@ impl FromStr for Reason {
 
     fn from_str(text: &str) -> Result<Self, ReasonError> {
         let found = Self::ALL.iter().find(|reason| reason.code() == text);
-        found.copied().ok_or_else(|| ReasonError {
-            text: text.to_owned(),
-        })
+        found.copied().ok_or_else(|| ReasonError(text.to_owned()))
     }
 }
 
