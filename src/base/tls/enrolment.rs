@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring::digest::{SHA256, digest};
 use rustls::client::Resumption;
-use rustls::{ClientConfig, ConfigBuilder, ConnectionCommon, WantsVerifier, version};
+use rustls::{ClientConfig, ConnectionCommon, version};
 use tokio_rustls::TlsConnector;
 
 use super::verify::Verifier;
@@ -41,13 +41,6 @@ fn failed(reason: &str) -> Fault {
     Fault::Handshake(reason.to_owned())
 }
 
-fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Fault> {
-    let ring = Arc::new(crate::tls::ring());
-    ClientConfig::builder_with_provider(ring)
-        .with_protocol_versions(&[&version::TLS13])
-        .map_err(|error| failed(&error.to_string()))
-}
-
 impl Tls {
     /// Starts TLS for an enrolment. The server needs a certificate for its role from a CA that this
     /// agent trusts. Or it presents the CA that has signed it, and whose digest is in `pins`.
@@ -64,30 +57,23 @@ impl Tls {
         if material.roots.is_none() && pins.is_empty() {
             return Err(failed("this agent has no ca_file"));
         }
-        let verifier = Arc::new(Verifier::Pinned(pins, material.roots.clone()));
-        let builder = builder()?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier);
-        self.open_channel(builder.with_no_client_auth(), stream)
+        self.open_channel(Verifier::Pinned(pins, material.roots.clone()), stream)
             .await
     }
 
     /// Like [`Self::dial_enrolment`], but accepts any server. Nothing secret may be sent on it, and no
     /// answer may be believed.
     pub async fn dial_unverified(&self, stream: Stream) -> Result<Channel, Fault> {
-        let verifier = Arc::new(Verifier::AnyCertificate);
-        let builder = builder()?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier);
-        self.open_channel(builder.with_no_client_auth(), stream)
-            .await
+        self.open_channel(Verifier::AnyCertificate, stream).await
     }
 
-    async fn open_channel(
-        &self,
-        mut config: ClientConfig,
-        stream: Stream,
-    ) -> Result<Channel, Fault> {
+    async fn open_channel(&self, verifier: Verifier, stream: Stream) -> Result<Channel, Fault> {
+        let mut config = ClientConfig::builder_with_provider(Arc::new(crate::tls::ring()))
+            .with_protocol_versions(&[&version::TLS13])
+            .map_err(|error| failed(&error.to_string()))?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_no_client_auth();
         config.resumption = Resumption::disabled();
         config.alpn_protocols = vec![PROTOCOL.to_vec(), MARK_FOR_0_8.to_vec()];
         let name = self.material.load().server_name.clone();

@@ -43,6 +43,7 @@ pub use rotation::{Stage, Step};
 pub use secret::{ClusterSecret, SECRET_BYTES_MAX};
 pub use settings::{MinVersion, Settings, server_name};
 pub use stream::{Accepted, Incoming, TLS_FIRST_BYTE, alert, is_alert, linger};
+pub use verify::verify_chain;
 
 use std::fmt;
 use std::net::SocketAddr;

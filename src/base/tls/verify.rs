@@ -119,7 +119,7 @@ impl ServerCertVerifier for Verifier {
 }
 
 /// Checks a certificate's signature, validity period and key usage, but not its name.
-pub(super) fn verify_chain(
+pub fn verify_chain(
     cert: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],
     roots: &RootCertStore,

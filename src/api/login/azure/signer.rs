@@ -7,11 +7,10 @@
 use std::sync::Mutex;
 
 use quorate_base::host::lock;
+use quorate_base::tls::verify_chain;
 use reqwest::{Method, Request, Url};
 use rustls::RootCertStore;
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::ParsedCertificate;
 use tokio::sync::OnceCell;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::oid_registry::OID_PKIX_ACCESS_DESCRIPTOR_CA_ISSUERS;
@@ -63,14 +62,14 @@ impl Trust {
         }
         let roots = self.roots.get_or_init(|| self.fetcher.roots()).await;
         let kept = lock(&self.kept).clone();
-        let mut verdict = verify(signer, &kept, roots);
+        let mut verdict = verify_chain(signer, &kept, roots, UnixTime::now());
         let mut chain: Vec<CertificateDer<'static>> = Vec::new();
         while verdict.is_err() && chain.len() < DOWNLOADS_MAX {
             let Some(url) = self.issuer_url(chain.last().unwrap_or(signer)) else {
                 break;
             };
             chain.push(self.download(url).await?);
-            verdict = verify(signer, &chain, roots);
+            verdict = verify_chain(signer, &chain, roots, UnixTime::now());
         }
         verdict.map_err(|error| {
             refused(format!(
@@ -117,16 +116,6 @@ impl Trust {
         };
         self.fetcher.send(request, read).await
     }
-}
-
-fn verify(
-    signer: &CertificateDer<'_>,
-    intermediates: &[CertificateDer<'_>],
-    roots: &RootCertStore,
-) -> Result<(), rustls::Error> {
-    let algorithms = quorate_base::tls::ring().signature_verification_algorithms;
-    let (signer, now) = (ParsedCertificate::try_from(signer)?, UnixTime::now());
-    verify_server_cert_signed_by_trust_anchor(&signer, roots, intermediates, now, algorithms.all)
 }
 
 fn is_of_service(der: &[u8]) -> bool {
