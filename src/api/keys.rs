@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_state::{KvEntry, LockedEntry};
+use quorate_state::LockedEntry;
 use serde::{Deserialize, Serialize};
 
 /// A key with its value.
@@ -21,40 +21,21 @@ pub struct KvJson {
     pub create_index: u64,
     /// The raft index of its last change.
     pub modify_index: u64,
+    /// The id of the session that holds the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session: Option<String>,
 }
 
-impl From<KvEntry> for KvJson {
-    fn from(entry: KvEntry) -> Self {
+impl From<LockedEntry> for KvJson {
+    fn from(locked: LockedEntry) -> Self {
+        let entry = locked.entry;
         Self {
-            lock_index: 0,
+            lock_index: locked.lock_index,
             key: entry.key,
             flags: entry.flags,
             value: (!entry.value.is_empty()).then(|| STANDARD.encode(&entry.value)),
             create_index: entry.create_index,
             modify_index: entry.modify_index,
-        }
-    }
-}
-
-/// A KV entry, together with the session that holds its lock, if any.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct LockedKvJson {
-    /// The key.
-    #[serde(flatten)]
-    pub kv: KvJson,
-    /// The session that holds the key's lock; omitted if the key is not locked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session: Option<String>,
-}
-
-impl From<LockedEntry> for LockedKvJson {
-    fn from(locked: LockedEntry) -> Self {
-        Self {
-            kv: KvJson {
-                lock_index: locked.lock_index,
-                ..locked.entry.into()
-            },
             session: locked.session.map(|id| id.to_string()),
         }
     }

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_api::keys::LockedKvJson;
+use quorate_api::keys::KvJson;
 use quorate_http::Client;
 use serde::de::DeserializeOwned;
 
@@ -68,11 +68,11 @@ impl Get {
             return self.print_keys(key, &client, world).await;
         }
         let shape = self.recurse.then_some(("recurse", ""));
-        let found: Option<Vec<LockedKvJson>> = self.fetch(&client, key, shape).await?;
+        let found: Option<Vec<KvJson>> = self.fetch(&client, key, shape).await?;
         if self.recurse {
             return self.print_all(&found.unwrap_or_default(), world);
         }
-        let Some(entry) = found.as_deref().and_then(<[LockedKvJson]>::first) else {
+        let Some(entry) = found.as_deref().and_then(<[KvJson]>::first) else {
             return Err(Failure::new(format!("Error! No key exists at: {key}")));
         };
         if self.detailed {
@@ -110,7 +110,7 @@ impl Get {
         Ok(())
     }
 
-    fn print_all(&self, entries: &[LockedKvJson], world: &mut World) -> Result<(), Failure> {
+    fn print_all(&self, entries: &[KvJson], world: &mut World) -> Result<(), Failure> {
         for (number, entry) in entries.iter().enumerate() {
             if self.detailed {
                 if number > 0 {
@@ -118,22 +118,22 @@ impl Get {
                 }
                 self.print_detailed(entry, world)?;
             } else if self.keys {
-                world.out.line(&entry.kv.key);
+                world.out.line(&entry.key);
             } else {
-                world.out.raw(format!("{}:", entry.kv.key));
+                world.out.raw(format!("{}:", entry.key));
                 world.out.raw_line(self.value(entry)?);
             }
         }
         Ok(())
     }
 
-    fn print_detailed(&self, entry: &LockedKvJson, world: &mut World) -> Result<(), Failure> {
+    fn print_detailed(&self, entry: &KvJson, world: &mut World) -> Result<(), Failure> {
         let rows = [
-            ("CreateIndex", entry.kv.create_index.to_string()),
-            ("Flags", entry.kv.flags.to_string()),
-            ("Key", entry.kv.key.clone()),
-            ("LockIndex", entry.kv.lock_index.to_string()),
-            ("ModifyIndex", entry.kv.modify_index.to_string()),
+            ("CreateIndex", entry.create_index.to_string()),
+            ("Flags", entry.flags.to_string()),
+            ("Key", entry.key.clone()),
+            ("LockIndex", entry.lock_index.to_string()),
+            ("ModifyIndex", entry.modify_index.to_string()),
             (
                 "Session",
                 entry.session.clone().unwrap_or_else(|| "-".to_owned()),
@@ -153,13 +153,13 @@ impl Get {
 
     /// Returns the value of a KV entry for printing. The result is base64 if `-base64` was given,
     /// and the raw bytes otherwise.
-    fn value(&self, entry: &LockedKvJson) -> Result<Vec<u8>, Failure> {
-        let encoded = entry.kv.value.as_deref().unwrap_or_default();
+    fn value(&self, entry: &KvJson) -> Result<Vec<u8>, Failure> {
+        let encoded = entry.value.as_deref().unwrap_or_default();
         if self.base64 {
             return Ok(encoded.as_bytes().to_vec());
         }
         STANDARD.decode(encoded).map_err(|error| {
-            Failure::new(format!("Error rendering KV pair {}: {error}", entry.kv.key))
+            Failure::new(format!("Error rendering KV pair {}: {error}", entry.key))
         })
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use quorate_api::keys::LockedKvJson;
+use quorate_api::keys::KvJson;
 use quorate_base::types::duration;
 use quorate_http::{Client, ClientError, Got};
 use serde::{Deserialize, Serialize};
@@ -281,7 +281,7 @@ impl Contender {
             &key
         };
         let got = self.client.wait(KV, path, &params).await?;
-        let entries: Vec<LockedKvJson> = if got.text().is_empty() {
+        let entries: Vec<KvJson> = if got.text().is_empty() {
             Vec::new()
         } else {
             got.json()?
@@ -290,20 +290,20 @@ impl Contender {
             index: got.index(),
             ..LockState::default()
         };
-        let Some(lock) = entries.iter().find(|entry| entry.kv.key == key) else {
+        let Some(lock) = entries.iter().find(|entry| entry.key == key) else {
             return Ok(state);
         };
-        if lock.kv.flags != self.flags() {
+        if lock.flags != self.flags() {
             return Err(LockError::OtherKind(key));
         }
-        state.version = lock.kv.modify_index;
+        state.version = lock.modify_index;
         let mut alive = entries.iter().filter_map(|entry| entry.session.as_ref());
         if !self.is_semaphore() {
             state.holders.extend(alive.next().cloned());
             return Ok(state);
         }
         let value = STANDARD
-            .decode(lock.kv.value.as_deref().unwrap_or_default())
+            .decode(lock.value.as_deref().unwrap_or_default())
             .ok();
         let listed = value.and_then(|value| serde_json::from_slice::<Semaphore>(&value).ok());
         let listed = listed.ok_or(LockError::OtherKind(key))?;

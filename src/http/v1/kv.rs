@@ -7,7 +7,7 @@ use axum::body::Body;
 use axum::http::Method;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use quorate_api::keys::LockedKvJson;
+use quorate_api::keys::KvJson;
 use quorate_api::query::{self, Typed};
 use quorate_api::{Consistency, Options, ReadResult};
 use quorate_base::types::SessionId;
@@ -73,7 +73,7 @@ async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
         Some(one) if request.params.has("raw") && !is_tree => Reply::raw(one.entry.value.clone()),
         Some(_) => {
             let reply = listing::reply(context, request, &found, |entries, json| {
-                json.list(entries, |entry| LockedKvJson::from(entry.clone()))
+                json.list(entries, |entry| KvJson::from(entry.clone()))
             });
             return reply.await;
         }

@@ -1,7 +1,7 @@
 //! `/v1/txn`: applies several operations atomically.
 
 use axum::http::StatusCode;
-use quorate_api::keys::LockedKvJson;
+use quorate_api::keys::KvJson;
 use quorate_api::{Options, query};
 use quorate_base::types::{ErrorKind, Loose, decode, encoded_len, is_blank};
 use quorate_state::{Applied, Command, KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
@@ -258,7 +258,7 @@ struct DoneJson<'a> {
 #[derive(Serialize)]
 enum ResultJson {
     #[serde(rename = "KV")]
-    Key(LockedKvJson),
+    Key(KvJson),
     Node(Value),
     Service(NodeServiceJson),
     Check(CheckJson),

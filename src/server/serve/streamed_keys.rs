@@ -6,7 +6,7 @@
 use std::io::Write;
 use std::sync::Arc;
 
-use quorate_api::keys::LockedKvJson;
+use quorate_api::keys::KvJson;
 use quorate_api::node::{Read, StreamedKeys};
 use quorate_api::{NodeError, ROW_BYTES, Workers};
 use quorate_base::acl::{ApiCaller, Authorizer};
@@ -41,7 +41,7 @@ impl Keys {
     fn write(&self, to: &mut dyn Write) -> serde_json::Result<()> {
         let view = View::new(Some(&self.authorizer));
         let keys = self.state.keys_below(&self.prefix, &view);
-        serde_json::Serializer::new(to).collect_seq(keys.map(LockedKvJson::from))
+        serde_json::Serializer::new(to).collect_seq(keys.map(KvJson::from))
     }
 }
 
