@@ -145,7 +145,7 @@ impl Reconciler {
         if nodes.on_consul.is_empty() {
             return;
         }
-        for session in sessions(&self.raft, SessionsOf::All) {
+        for session in sessions(&self.raft, &SessionsOf::All) {
             if nodes.on_consul.contains(&session.node.to_ascii_lowercase()) {
                 self.local.timers().renew(&session);
             }

@@ -399,6 +399,12 @@ pub enum Response {
     Survivor(Box<quorate_backup::recovery::Survivor>),
 }
 
+impl From<NodeError> for Response {
+    fn from(error: NodeError) -> Self {
+        Self::Failed(error)
+    }
+}
+
 /// Keys that a server offers, with its address and the id for `SnapshotChunk`.
 pub type OfferedKeys = StreamedKeys<(SocketAddr, u64)>;
 

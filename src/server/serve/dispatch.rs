@@ -52,7 +52,8 @@ impl Local {
             let (sender, rights) = (Caller::new("", ""), Authorizer::unrestricted());
             return self
                 .run(connection, caller, sender, request, rights, None)
-                .await;
+                .await
+                .unwrap_or_else(|rejection| rejection);
         }
         match (request, caller.sync_epoch) {
             (Request::Write(_), Some(epoch)) => {
@@ -88,16 +89,11 @@ impl Local {
         let mut entry = is_audited
             .then(|| self.audit(sender, &caller.initiator, request))
             .flatten();
+        let rights = Arc::clone(&authorizer);
         let response = self
-            .run(
-                None,
-                caller,
-                sender,
-                request,
-                Arc::clone(&authorizer),
-                entry.as_deref_mut(),
-            )
-            .await;
+            .run(None, caller, sender, request, rights, entry.as_deref_mut())
+            .await
+            .unwrap_or_else(|rejection| rejection);
         let outcome = Outcome::of(&response);
         if let Some(outcome) = outcome.filter(|_| !caller.is_server || caller.token.is_some()) {
             self.count(sender, request, &response, outcome);
@@ -118,46 +114,41 @@ impl Local {
         request: &Request,
         authorizer: Arc<Authorizer>,
         entry: Option<&mut Entry<'_>>,
-    ) -> Response {
+    ) -> Result<Response, Rejection> {
         // Box the futures of the large match arms. Otherwise they would enlarge this function's
         // future, and every read would pay for allocating and moving it.
-        match request {
+        Ok(match request {
             Request::Write(command) => Box::pin(self.write(command, sender, &authorizer)).await,
             Request::Select(select) => {
-                let selected = self
-                    .reads
-                    .select(Admitted { caller, authorizer }, select)
-                    .await;
-                selected.unwrap_or_else(|rejection| rejection)
+                let admitted = Admitted { caller, authorizer };
+                self.reads.select(admitted, select).await?
             }
-            Request::Read(read) => Box::pin(self.reads.read(Admitted { caller, authorizer }, read))
-                .await
-                .unwrap_or_else(|rejection| rejection),
-            Request::StreamKeys(read) => Box::pin(self.stream_keys(caller, authorizer, read))
-                .await
-                .unwrap_or_else(|rejection| rejection),
+            Request::Read(read) => {
+                Box::pin(self.reads.read(Admitted { caller, authorizer }, read)).await?
+            }
+            Request::StreamKeys(read) => {
+                Box::pin(self.stream_keys(caller, authorizer, read)).await?
+            }
             Request::Resolve(accessor) => {
-                let grant = self.guard().resolve(caller, accessor.as_deref());
-                grant.map_or_else(Response::Failed, |grant| Response::Grant(Box::new(grant)))
+                Response::Grant(Box::new(self.guard().resolve(caller, accessor.as_deref())?))
             }
             Request::Enrolment(operation) => Box::pin(self.enrolment(caller, operation)).await,
             Request::Acl(edit) => {
-                let edited = Box::pin(self.acls.edit(caller, sender, edit.clone(), entry)).await;
-                edited.map_or_else(
-                    |rejection| rejection,
-                    |object| Response::Acl(object.map(Box::new)),
-                )
+                let edited = Box::pin(self.acls.edit(caller, sender, edit.clone(), entry)).await?;
+                Response::Acl(edited.map(Box::new))
             }
-            Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await,
-            Request::AskPrimary(question) => Box::pin(self.answer_secondary(question)).await,
+            Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await?,
+            Request::AskPrimary(question) => {
+                Box::pin(self.replica().answer(self.gossip.own().cluster, question)).await?
+            }
             Request::Replication(what) => Box::pin(self.replica().operate(*what)).await,
             Request::Chunk { id, offset } => self.chunk(*id, *offset),
             Request::Leader => Response::Leader(self.leader()),
             Request::Peers => Response::Peers(addresses(&self.raft.status())),
             Request::RaftConfiguration { stale } => self.configuration(caller, *stale),
-            Request::RemovePeer(peer) => Box::pin(self.remove(peer, None)).await,
+            Request::RemovePeer(peer) => Box::pin(self.remove(peer, None)).await?,
             Request::RemoveServer { peer, through } => {
-                Box::pin(self.remove(peer, Some(through.clone()))).await
+                Box::pin(self.remove(peer, Some(through.clone()))).await?
             }
             Request::Removal(raft_id) => self.removal(*raft_id),
             Request::Limits(scope) => Box::pin(self.limits_for(*scope, &authorizer)).await,
@@ -166,16 +157,20 @@ impl Local {
             Request::Backups => Response::NotLeader,
             Request::Warnings => self.list_warnings(&authorizer),
             Request::Fleet(node) => self.show_fleet(node.as_deref(), &authorizer),
-            Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
-            Request::SnapshotChunk(id) => Box::pin(self.snapshots.next(*id))
-                .await
-                .map_or_else(Response::Failed, Response::SnapshotChunk),
-            Request::RenewSession(id) => Box::pin(self.renew(*id)).await,
+            Request::SaveSnapshot(consistency) => {
+                Box::pin(self.save_snapshot(*consistency)).await?
+            }
+            Request::SnapshotChunk(id) => {
+                Response::SnapshotChunk(Box::pin(self.snapshots.next(*id)).await?)
+            }
+            Request::RenewSession(id) => Box::pin(self.renew(*id)).await?,
             Request::TransferLeader(to) => {
-                Box::pin(voters::transfer(&self.raft, to.as_deref())).await
+                Box::pin(voters::transfer(&self.raft, to.as_deref())).await?
             }
             Request::Audit(change) => self.audit_agent_change(caller, change),
-            Request::SyncEpoch => Box::pin(self.issue_sync_epoch(caller)).await,
+            Request::SyncEpoch => {
+                Response::SyncEpoch(Box::pin(self.issue_sync_epoch(caller)).await?)
+            }
             Request::Time => self.time(),
             Request::AdmittedServers => Response::AdmittedServers(
                 self.admitted_servers.all().into_iter().flatten().collect(),
@@ -205,7 +200,7 @@ impl Local {
             Request::GossipKeys => connection.map_or_else(misplaced, Connection::gossip_keys),
             // Routing has used these up before a request gets here.
             Request::To(_) | Request::From(_) | Request::Wan(_) => misplaced(),
-        }
+        })
     }
 
     /// Checks the caller's rights and rates. A secondary first fetches the tokens that it lacks.

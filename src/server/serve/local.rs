@@ -17,9 +17,9 @@ use quorate_base::types::{NodeName, RaftId, SessionId};
 use quorate_config::Config;
 use quorate_gossip::Gossip;
 use quorate_raft::{Freshness, Raft, ServerState, Status};
-use quorate_state::acl::{Pull, Question, View};
+use quorate_state::acl::{Pull, View};
 use quorate_state::limits::{Caller, forwarded_read_time};
-use quorate_state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
+use quorate_state::{Applied, Command, Removal, RestoreStep, SessionsOf};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use super::acl::{AclAdmin, Guard, Logins, Replica};
 use super::backups::last_voter::LastVoter;
 use super::limits::{Limiter, Links};
-use super::reads::{Reads, barrier};
+use super::reads::{Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::{Content, Snapshots};
 use super::stopping::StoppingServers;
@@ -236,14 +236,12 @@ impl Local {
         }
     }
 
-    pub(super) async fn issue_sync_epoch(&self, caller: &ApiCaller) -> Response {
+    pub(super) async fn issue_sync_epoch(&self, caller: &ApiCaller) -> Result<u64, Rejection> {
         // A deposed leader's epoch would not end the one that the real leader has issued.
-        if let Err(rejection) = barrier(&self.raft, Freshness::Lease).await {
-            return rejection;
-        }
+        barrier(&self.raft, Freshness::Lease).await?;
         let (term, members) = (self.raft.status().term, self.gossip.roster().len());
         let node = caller.origin.clone();
-        Response::SyncEpoch(self.sync_epochs.issue(node, term, members).await)
+        Ok(self.sync_epochs.issue(node, term, members).await)
     }
 
     pub(super) fn time(&self) -> Response {
@@ -262,18 +260,12 @@ impl Local {
         Response::Changed
     }
 
-    pub(super) async fn offer_acls(&self, pull: &Pull) -> Response {
+    pub(super) async fn offer_acls(&self, pull: &Pull) -> Result<Response, Rejection> {
         let offering = self.replica().offer(self.gossip.own().cluster, pull);
-        match self.stopping.run_until_cancelled(offering).await {
-            Some(Ok(offer)) => Response::AclOffer(Box::new(offer)),
-            Some(Err(response)) => response,
-            None => Response::NotLeader,
-        }
-    }
-
-    pub(super) async fn answer_secondary(&self, question: &Question) -> Response {
-        let answering = self.replica().answer(self.gossip.own().cluster, question);
-        answering.await.unwrap_or_else(|rejection| rejection)
+        let offer = self.stopping.run_until_cancelled(offering).await;
+        Ok(Response::AclOffer(Box::new(
+            offer.ok_or(Response::NotLeader)??,
+        )))
     }
 
     pub(super) fn chunk(&self, id: u64, offset: usize) -> Response {
@@ -302,7 +294,11 @@ impl Local {
         Ok(())
     }
 
-    pub(super) async fn remove(&self, peer: &PeerName, through: Option<NodeName>) -> Response {
+    pub(super) async fn remove(
+        &self,
+        peer: &PeerName,
+        through: Option<NodeName>,
+    ) -> Result<Response, Rejection> {
         let at_ms = self.clock.now_ms();
         let removal = |raft_id| Removal {
             raft_id,
@@ -317,8 +313,8 @@ impl Local {
     pub(super) fn removal(&self, raft_id: RaftId) -> Response {
         let is_in = self.raft.status().peer(raft_id).is_some();
         let state = self.raft.state();
-        let said = state.removals().get(raft_id).cloned();
-        Response::Removal(said.filter(|_| !is_in))
+        let removal = state.removals().get(raft_id).cloned();
+        Response::Removal(removal.filter(|_| !is_in))
     }
 
     pub(super) async fn write(
@@ -413,15 +409,15 @@ impl Local {
         self.gossip.own().server().map(|server| server.rpc_addr)
     }
 
-    pub(super) async fn save_snapshot(&self, consistency: Consistency) -> Response {
-        if consistency != Consistency::Stale
-            && let Err(response) = barrier(&self.raft, Freshness::Quorum).await
-        {
-            return response;
+    pub(super) async fn save_snapshot(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Response, Rejection> {
+        if consistency != Consistency::Stale {
+            barrier(&self.raft, Freshness::Quorum).await?;
         }
-        let (Some(age), Some(addr)) = (self.raft.state_age(), self.addr()) else {
-            return Response::NotLeader;
-        };
+        let age = self.raft.state_age().ok_or(Response::NotLeader)?;
+        let addr = self.addr().ok_or(Response::NotLeader)?;
         let state = self.raft.state();
         let status = self.raft.status();
         let now_ms = self.clock.now_ms();
@@ -430,26 +426,20 @@ impl Local {
             known_leader: status.leader.is_some(),
             last_contact_ms: millis(age),
         };
-        let offered = self.snapshots.offer(Content::Archive, move |to| {
+        let id = self.snapshots.offer(Content::Archive, move |to| {
             Archive::pack(&state, status.term, now_ms, to)
-        });
-        offered.map_or_else(Response::Failed, |id| Response::Snapshot(addr, id, saved))
+        })?;
+        Ok(Response::Snapshot(addr, id, saved))
     }
 
     /// Renews a session, if it still exists.
-    pub(super) async fn renew(&self, id: SessionId) -> Response {
-        if let Err(response) = barrier(&self.raft, Freshness::Lease).await {
-            return response;
-        }
-        let query = Query::Sessions(SessionsOf::Id(id));
-        let (_, Answer::Sessions(mut found)) = self.raft.state().query(&query) else {
-            return Response::Session(None);
-        };
-        let entry = found.pop();
+    pub(super) async fn renew(&self, id: SessionId) -> Result<Response, Rejection> {
+        barrier(&self.raft, Freshness::Lease).await?;
+        let entry = self.raft.state().sessions(&SessionsOf::Id(id)).pop();
         if let Some(entry) = &entry {
             self.timers.renew(&entry.session);
         }
-        Response::Session(entry.map(Box::new))
+        Ok(Response::Session(entry.map(Box::new)))
     }
 
     pub(super) fn autopilot(&self) -> Response {

@@ -122,7 +122,7 @@ impl Reads {
         let mut found = self.find(admitted, &select).await?;
         if found.data.is_none() {
             select.min_index = None;
-            let authorizer = self.readmit(caller, &select.selection).map_err(failed)?;
+            let authorizer = self.readmit(caller, &select.selection)?;
             found = self.find(Admitted { caller, authorizer }, &select).await?;
         }
         let reading = self.reading(found.index, ());
@@ -135,7 +135,7 @@ impl Reads {
                 .ok_or(NodeError::NoLeader)
         };
         Ok(Response::Found(Box::new(Found {
-            answer: self.workers.run(bytes, copy).await.map_err(failed)?,
+            answer: self.workers.run(bytes, copy).await?,
             index: reading.index,
             known_leader: reading.known_leader,
             last_contact_ms: reading.last_contact_ms,
@@ -154,18 +154,17 @@ impl Reads {
         let authorizer = admitted.authorizer;
         if authorizer.is_enforced() && selection.executes().is_some() {
             // The query may have a token of its own. `next` checks afterwards that it still has.
-            let authorizer = self.readmit(admitted.caller, selection).map_err(failed)?;
+            let authorizer = self.readmit(admitted.caller, selection)?;
             let readmitted = Admitted {
                 caller: admitted.caller,
                 authorizer,
             };
             let found = Box::pin(self.next(readmitted, select, 0)).await;
-            return Ok(found.map_err(failed)?.unless_known(select));
+            return Ok(found?.unless_known(select));
         }
         let (index, data) = self
             .current(admitted.caller, selection, &authorizer)
-            .await
-            .map_err(failed)?;
+            .await?;
         let index = index_for(selection, index, &authorizer);
         let data = Some(data);
         Ok(Update { index, data }.unless_known(select))
@@ -254,7 +253,7 @@ impl Reads {
         };
         let changed = tokio::select! {
             biased;
-            changed = self.next(admitted, select, min) => changed.map_err(failed)?,
+            changed = self.next(admitted, select, min) => changed?,
             () = self.stopping.cancelled() => return Err(Response::NotLeader),
             () = cut_off => return Err(Response::NotLeader),
         };
@@ -504,11 +503,7 @@ pub(super) async fn barrier(raft: &Raft, freshness: Freshness) -> Result<(), Rej
         .map_err(|error| match error {
             ReadError::NotLeader => Response::NotLeader,
             // Return a retryable error: quorum may be restored or a new leader elected shortly.
-            ReadError::NoQuorum => failed(NodeError::NoLeader),
-            ReadError::Stopped(_) => failed(NodeError::Failed(error.to_string())),
+            ReadError::NoQuorum => NodeError::NoLeader.into(),
+            ReadError::Stopped(_) => NodeError::Failed(error.to_string()).into(),
         })
-}
-
-pub(super) const fn failed(error: NodeError) -> Rejection {
-    Response::Failed(error)
 }

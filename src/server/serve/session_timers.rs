@@ -14,7 +14,7 @@ use quorate_base::log::{info, warn};
 use quorate_base::types::{Session, SessionId};
 use quorate_raft::view::{RaftView, until};
 use quorate_raft::{Raft, WriteError};
-use quorate_state::{Answer, Command, Query, SessionsOf};
+use quorate_state::{Command, Query, SessionsOf};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -107,7 +107,7 @@ pub async fn run(raft: Raft, mut view: watch::Receiver<RaftView>, timers: Arc<Se
 async fn adopt(raft: &Raft, timers: &SessionTimers) {
     let watch = raft.watch([Query::Sessions(SessionsOf::All)]);
     loop {
-        for session in sessions(raft, SessionsOf::All) {
+        for session in sessions(raft, &SessionsOf::All) {
             if !lock(&timers.deadlines).by_session.contains_key(&session.id) {
                 timers.renew(&session);
             }
@@ -137,7 +137,7 @@ async fn lead(raft: &Raft, timers: &SessionTimers) {
 }
 
 async fn end(raft: &Raft, timers: &SessionTimers, id: SessionId) -> Result<(), WriteError> {
-    if let Some(session) = sessions(raft, SessionsOf::Id(id)).pop() {
+    if let Some(session) = sessions(raft, &SessionsOf::Id(id)).pop() {
         raft.write(Command::EndSession(id)).await?;
         info!(target: "agent.server", session = %id, node = session.node, "session expired");
     }
@@ -146,11 +146,9 @@ async fn end(raft: &Raft, timers: &SessionTimers, id: SessionId) -> Result<(), W
 }
 
 /// The sessions in this server's copy of the state.
-pub fn sessions(raft: &Raft, of: SessionsOf) -> Vec<Session> {
-    match raft.state().query(&Query::Sessions(of)) {
-        (_, Answer::Sessions(entries)) => entries.into_iter().map(|entry| entry.session).collect(),
-        _ => Vec::new(),
-    }
+pub fn sessions(raft: &Raft, of: &SessionsOf) -> Vec<Session> {
+    let entries = raft.state().sessions(of);
+    entries.into_iter().map(|entry| entry.session).collect()
 }
 
 #[cfg(test)]
@@ -215,7 +213,7 @@ mod tests {
         cluster.set_round_trip(Duration::from_millis(100));
         for (seconds, left) in [(19, 100), (3, 0)] {
             sleep(Duration::from_secs(seconds)).await;
-            assert_eq!(sessions(&raft, SessionsOf::All).len(), left);
+            assert_eq!(sessions(&raft, &SessionsOf::All).len(), left);
         }
     }
 }

@@ -15,7 +15,7 @@ use quorate_state::{Query, State};
 use serde::Serializer as _;
 
 use super::local::Local;
-use super::reads::{Rejection, failed};
+use super::reads::Rejection;
 use super::snapshots::Content;
 use crate::protocol::Response;
 
@@ -53,9 +53,7 @@ impl Local {
         read: &Read,
     ) -> Result<Response, Rejection> {
         let Query::Tree { prefix } = &read.query else {
-            return Err(failed(NodeError::Invalid(
-                "only keys are streamed".to_owned(),
-            )));
+            return Err(NodeError::Invalid("only keys are streamed".to_owned()).into());
         };
         self.reads.admit(read.consistency).await?;
         let keys = Keys {
@@ -66,17 +64,16 @@ impl Local {
         let (workers, query) = (self.workers().for_caller(caller), read.query.clone());
         let rows = keys.state.rows_read(&query, Workers::ROWS_MAX);
         let measure = move || Ok((keys.measure(), keys.state.index_of(&query), keys));
-        let measured = workers.run(rows * ROW_BYTES, measure).await;
-        let ((bytes, is_filtered), index, keys) = measured.map_err(failed)?;
+        let ((bytes, is_filtered), index, keys) = workers.run(rows * ROW_BYTES, measure).await?;
         if bytes < STREAMED_BYTES_MIN {
             return Ok(Response::StreamedKeys(None));
         }
         let addr = self.addr().ok_or(Response::NotLeader)?;
-        let offered = self
+        let id = self
             .snapshots
-            .offer(Content::Keys, move |to| Ok(keys.write(to)?));
+            .offer(Content::Keys, move |to| Ok(keys.write(to)?))?;
         Ok(Response::StreamedKeys(Some(Box::new(StreamedKeys {
-            source: (addr, offered.map_err(failed)?),
+            source: (addr, id),
             reading: self.reads.reading(index, ()),
             is_filtered,
         }))))

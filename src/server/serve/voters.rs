@@ -16,6 +16,7 @@ use quorate_raft::{PeerStatus, Raft, Status, TransferError, WriteError};
 use quorate_state::{Command, Removal};
 use tokio::time::{Instant, timeout};
 
+use super::reads::Rejection;
 use crate::protocol::Response;
 
 /// Before removing a server, the leader checks that enough other voters respond. This is the
@@ -31,49 +32,40 @@ pub(crate) async fn remove(
     raft: &Raft,
     name: &PeerName,
     removal: impl FnOnce(RaftId) -> Removal,
-) -> Response {
+) -> Result<Response, Rejection> {
     let status = raft.status();
     if !status.is_leader() {
-        return Response::NotLeader;
+        return Err(Response::NotLeader);
     }
-    let (id, node_name) = match find(&status, name) {
-        Ok(Some(peer)) => (peer.id, &peer.peer.name),
-        Ok(None) => return Response::Failed(not_found(name)),
-        Err(error) => return Response::Failed(error),
-    };
-    if let Err(error) = confirm_quorum_without(raft, id).await {
-        return Response::Failed(error);
-    }
+    let peer = find(&status, name)?.ok_or_else(|| not_found(name))?;
+    let (id, node_name) = (peer.id, &peer.peer.name);
+    confirm_quorum_without(raft, id).await?;
     info!(target: "agent.server", id = %id, name = %node_name, reason = "operator",
         "removing server from the raft configuration");
     match raft.write(Command::RemoveServer(removal(id))).await {
         Ok(_noted) => {}
-        Err(WriteError::NotLeader) => return Response::NotLeader,
-        Err(error) => return Response::Failed(NodeError::Failed(error.to_string())),
+        Err(WriteError::NotLeader) => return Err(Response::NotLeader),
+        Err(error) => return Err(NodeError::Failed(error.to_string()).into()),
     }
     match raft.remove(id).await {
         // Autopilot may have removed the server concurrently. So report the error only if the
         // server is still in the raft configuration.
-        Err(error) if raft.status().peer(id).is_some() => {
-            Response::Failed(NodeError::Failed(format!(
-                "{error}; the removal of {node_name} ({id}) is recorded, and the leader will \
-                 complete it as soon as possible"
-            )))
-        }
-        _ => Response::Changed,
+        Err(error) if raft.status().peer(id).is_some() => Err(NodeError::Failed(format!(
+            "{error}; the removal of {node_name} ({id}) is recorded, and the leader will \
+             complete it as soon as possible"
+        ))
+        .into()),
+        _ => Ok(Response::Changed),
     }
 }
 
 /// Hands leadership over.
-pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
+pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Result<Response, Rejection> {
     let status = raft.status();
     if !status.is_leader() {
-        return Response::NotLeader;
+        return Err(Response::NotLeader);
     }
-    let target = match to.map(|id| target(&status, id)).transpose() {
-        Ok(target) => target,
-        Err(error) => return Response::Failed(error),
-    };
+    let target = to.map(|id| target(&status, id)).transpose()?;
     // A newly promoted voter may not have answered a heartbeat yet. Wait briefly until a possible
     // successor has answered.
     if status.voters().count() > 1 {
@@ -87,13 +79,13 @@ pub(crate) async fn transfer(raft: &Raft, to: Option<&str>) -> Response {
         let _raft_decides = timeout(raft.heartbeat() * 10, answered).await;
     }
     let text = match raft.transfer_leader(target).await {
-        Ok(()) => return Response::Changed,
-        Err(TransferError::NotLeader) => return Response::NotLeader,
+        Ok(()) => return Ok(Response::Changed),
+        Err(TransferError::NotLeader) => return Err(Response::NotLeader),
         Err(TransferError::NoTarget) => "cannot find peer".to_owned(),
         Err(TransferError::TimedOut { .. }) => "leadership transfer timeout".to_owned(),
         Err(error) => error.to_string(),
     };
-    Response::Failed(NodeError::Failed(text))
+    Err(NodeError::Failed(text).into())
 }
 
 fn target(status: &Status, id: &str) -> Result<RaftId, NodeError> {

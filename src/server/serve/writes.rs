@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::backups::last_voter::LastVoter;
 use super::limits::Quota;
-use super::reads::{Rejection, barrier, failed};
+use super::reads::{Rejection, barrier};
 use crate::protocol::Response;
 use crate::protocol::cluster_version;
 
@@ -67,7 +67,7 @@ impl Writes {
         if let Some(last_voter) = self.last_voter.as_ref().filter(|_| sender.is_some())
             && let Err(error) = Box::pin(last_voter.admit(command)).await
         {
-            return failed(error);
+            return error.into();
         }
         // Agents send the plain command, and the leader chooses the form that enters the log.
         let newer = match command {
@@ -90,7 +90,7 @@ impl Writes {
         );
         match admitting.await {
             Ok(pending) => self.commit(command, |growth| pending.applied(growth)).await,
-            Err(error) => failed(error),
+            Err(error) => error.into(),
         }
     }
 
@@ -134,7 +134,7 @@ impl Writes {
             }
             Ok(applied) => Response::Written(applied),
             Err(WriteError::NotLeader) => Response::NotLeader,
-            Err(error) => Response::Failed(NodeError::Failed(error.to_string())),
+            Err(error) => NodeError::Failed(error.to_string()).into(),
         }
     }
 
@@ -181,7 +181,7 @@ impl Writes {
         if !self.raft.status().is_leader() {
             return Err(Response::NotLeader);
         }
-        cluster_version::check(command, &self.raft, &self.gossip).map_err(failed)?;
+        cluster_version::check(command, &self.raft, &self.gossip)?;
         let mut turns = Vec::new();
         let locks = command.locks();
         let is_free = self.raft.shared_state().needs_no_write_access(command);
@@ -217,7 +217,7 @@ impl Writes {
                 (failure, _) => Some(failure),
             })
         });
-        match failure.await.map_err(failed)? {
+        match failure.await? {
             Some(failure) => Err(Response::Written(failure)),
             None => Ok(turns),
         }

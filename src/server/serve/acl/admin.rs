@@ -21,7 +21,7 @@ use super::replica::Replica;
 use crate::protocol::Response;
 use crate::rpc::Pool;
 use crate::serve::audit::Entry;
-use crate::serve::reads::{Rejection, barrier, failed};
+use crate::serve::reads::{Rejection, barrier};
 use crate::serve::writes::Writes;
 
 /// The file in the leader's data directory that allows another bootstrap.
@@ -43,7 +43,7 @@ pub struct AclAdmin {
 }
 
 fn invalid(text: impl Into<String>) -> Rejection {
-    failed(NodeError::Failed(text.into()))
+    NodeError::Failed(text.into()).into()
 }
 
 impl AclAdmin {
@@ -68,7 +68,7 @@ impl AclAdmin {
         };
         let object = self.perform(caller, sender, edit, entry).await?;
         if may_revoke {
-            self.writes.reach_live_servers().await.map_err(failed)?;
+            self.writes.reach_live_servers().await?;
         }
         Ok(object)
     }
@@ -81,7 +81,7 @@ impl AclAdmin {
         entry: Option<&mut Entry<'_>>,
     ) -> Result<Option<Object>, Rejection> {
         if !self.guard.config.enabled {
-            return Err(failed(self.guard.disabled()));
+            return Err(self.guard.disabled().into());
         }
         barrier(&self.raft, Freshness::Lease).await?;
         Box::pin(self.settle_primary()).await?;
@@ -123,11 +123,10 @@ impl AclAdmin {
                 meta,
             } => {
                 let datacenter = self.guard.datacenter.as_str();
-                let login = self
+                let mut login = self
                     .logins
                     .log_in(acls, &method, &bearer, &meta, datacenter, now)
-                    .await;
-                let mut login = login.map_err(failed)?;
+                    .await?;
                 if let Body::Token(token) = &mut login.token.body {
                     // Logins must work without the primary.
                     token.is_local |= is_secondary;

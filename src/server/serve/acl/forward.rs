@@ -9,7 +9,7 @@ use quorate_state::acl::{Change, Key};
 
 use super::replica::{Need, Replica};
 use crate::protocol::call;
-use crate::serve::reads::{Rejection, failed};
+use crate::serve::reads::Rejection;
 
 impl Replica {
     /// Sends an edit to the primary. Succeeds only once the edit is in force in this datacenter
@@ -28,7 +28,7 @@ impl Replica {
         let hold = self.hold();
         if !has_copied() || (hold.is_some() && !is_deletion) {
             let why = hold.unwrap_or_else(|| self.status().last_error);
-            return Err(failed(self.failure(&why)));
+            return Err(self.failure(&why).into());
         }
         let named = match &edit {
             Edit::Delete(kind, id) => Some((*kind, id.clone())),
@@ -36,11 +36,9 @@ impl Replica {
         };
         let object = self.ask(caller.clone(), call::edit_acl(edit)).await;
         let object = object.map_err(|error| match (&error, hold) {
-            (_, Some(hold)) => failed(self.failure(&format!("{error}; {hold}"))),
-            (NodeError::NoLeader | NodeError::NoServers, _) => {
-                failed(self.failure(&error.to_string()))
-            }
-            _ => failed(error),
+            (_, Some(hold)) => self.failure(&format!("{error}; {hold}")),
+            (NodeError::NoLeader | NodeError::NoServers, _) => self.failure(&error.to_string()),
+            _ => error,
         })?;
         let key = object
             .as_ref()
@@ -53,10 +51,10 @@ impl Replica {
         let primary = self.primary().unwrap_or_default();
         let own = &self.guard.datacenter;
         let deleted = enforced.map_err(|why| {
-            failed(NodeError::Failed(format!(
+            NodeError::Failed(format!(
                 "the change was made in the primary datacenter {primary}, but is not in force in \
                  {own} yet: {why}"
-            )))
+            ))
         })?;
         Ok(object.or(deleted))
     }

@@ -33,7 +33,7 @@ use crate::protocol::table::Right;
 use crate::protocol::{Request, Response};
 use crate::rpc::Pool;
 use crate::serve::backups::BackupStatus;
-use crate::serve::reads::{Rejection, barrier, failed};
+use crate::serve::reads::{Rejection, barrier};
 
 /// How many rules the cached authorizers may hold together, at 24 bytes each, plus long names.
 /// A token counts as thirty rules more.
@@ -466,9 +466,9 @@ impl Guard {
             // The token may have been created a moment ago. Only a leader that has caught up knows.
             Err(_) if self.expects_leader() => {
                 Box::pin(barrier(&self.raft, Freshness::Lease)).await?;
-                self.authorizer(caller).map_err(failed)?
+                self.authorizer(caller)?
             }
-            Err(error) => return Err(failed(error)),
+            Err(error) => return Err(error.into()),
         };
         self.check(caller, request, &authorizer)?;
         Ok(authorizer)
@@ -568,7 +568,7 @@ impl Guard {
             && !authorizer.is_enforced()
             && !(self.config.enabled && self.is_initial_management(caller))
         {
-            return Err(failed(self.disabled()));
+            return Err(self.disabled().into());
         }
         if matches!(
             request,
@@ -577,7 +577,7 @@ impl Guard {
             && matches!(request, Request::Write(Command::RemoveServer(_))))
         {
             let text = format!("{DENIED}: only the leader creates this command");
-            return Err(failed(NodeError::Failed(text)));
+            return Err(NodeError::Failed(text).into());
         }
         if !authorizer.is_enforced() {
             return Ok(());
@@ -587,7 +587,7 @@ impl Guard {
         {
             return Err(Response::Written(refused));
         }
-        enforce(authorizer, |authorizer| self.permit(request, authorizer)).map_err(failed)?;
+        enforce(authorizer, |authorizer| self.permit(request, authorizer))?;
         if let Some(selection) = selection {
             rehearse(authorizer, |authorizer| selection.check_visible(authorizer));
         }

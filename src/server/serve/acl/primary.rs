@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::replica::Replica;
 use crate::protocol::Response;
-use crate::serve::reads::{Rejection, barrier, failed};
+use crate::serve::reads::{Rejection, barrier};
 
 /// How many tokens one pull may name: 4 MB on the wire.
 const NAMED_MAX: usize = 100_000;
@@ -34,13 +34,12 @@ impl Replica {
         let state = self.raft.shared_state();
         match question {
             Question::Differences(asked) => {
-                self.check(&asked.pull)
-                    .map_err(|why| failed(NodeError::Failed(why)))?;
+                self.check(&asked.pull).map_err(NodeError::Failed)?;
                 let scope = self.allowed(&asked.pull);
                 let asked = asked.clone();
                 let bytes = bytes_of(&state, scope, &asked.pull);
                 let work = move || Ok(Box::new(state.piece(cluster, scope, &asked)));
-                let piece = self.workers.run(bytes, work).await.map_err(failed)?;
+                let piece = self.workers.run(bytes, work).await?;
                 Ok(Response::AclPiece(piece))
             }
             Question::Inherited(meant, digests) => Ok(Response::AclInherited(
@@ -57,8 +56,7 @@ impl Replica {
     ) -> Result<Offer, Rejection> {
         barrier(&self.raft, Freshness::Lease).await?;
         let cluster = cluster.ok_or(Response::NotLeader)?;
-        self.check(pull)
-            .map_err(|why| failed(NodeError::Failed(why)))?;
+        self.check(pull).map_err(NodeError::Failed)?;
         let any_object = Lookup::List(Kind::Token, ListFilter::default());
         let watch = self.raft.watch([any_object.into()]);
         let deadline = Instant::now() + pull.wait;
@@ -68,7 +66,7 @@ impl Replica {
             let bytes = bytes_of(&state, scope, pull);
             let asked = pull.clone();
             let work = move || Ok(state.offer(cluster, scope, &asked));
-            let offer = self.workers.run(bytes, work).await.map_err(failed)?;
+            let offer = self.workers.run(bytes, work).await?;
             if pull.known != Some(offer.fingerprint) {
                 return Ok(offer);
             }

@@ -25,7 +25,7 @@ use super::guard::{Guard, is_open};
 use super::primary::bytes_of;
 use crate::protocol::call::{self, Call};
 use crate::protocol::{Request, Response};
-use crate::serve::reads::{barrier, failed};
+use crate::serve::reads::barrier;
 use crate::serve::writes::Writes;
 
 /// How many jobs wait for a round, and so how many unknown tokens one pull names.
@@ -290,14 +290,15 @@ impl Replica {
         }
         if operation == Replication::Accept {
             let Some((cluster, _)) = self.status().held else {
-                return failed(NodeError::Invalid("replication is not held".to_owned()));
+                return NodeError::Invalid("replication is not held".to_owned()).into();
             };
             self.wait_for(Need::Accept(cluster)).await;
             if self.raft.shared_state().acls().source() != Some(cluster) {
-                return failed(NodeError::Failed(format!(
+                return NodeError::Failed(format!(
                     "the objects of cluster {cluster} have not been copied yet; see `quorate acl \
                      replication status`"
-                )));
+                ))
+                .into();
             }
         }
         Response::Replication(Box::new(self.status()))

@@ -15,7 +15,7 @@ use super::ENROLLED_ELSEWHERE;
 use crate::protocol::{Payload, Request, Response};
 use crate::serve::audit::Outcome;
 use crate::serve::local::Local;
-use crate::serve::reads::{Rejection, failed};
+use crate::serve::reads::Rejection;
 
 /// Waits until this agent has capacity for a write. Hold the result until the request is answered.
 ///
@@ -79,7 +79,7 @@ impl Local {
         if !self.limiter.has_rates(state.limits()) || !self.answers(request) {
             return Ok(());
         }
-        self.limiter.admit(sender, request, &state).map_err(failed)
+        Ok(self.limiter.admit(sender, request, &state)?)
     }
 
     /// Counts and audits a request that was not run.
