@@ -10,6 +10,7 @@ mod nights;
 #[expect(dead_code, reason = "the model's cloud answers at once")]
 #[path = "../../../src/backup/observed.rs"]
 mod observed;
+mod plans;
 #[expect(dead_code, reason = "the model shows no warnings")]
 #[path = "../../../src/backup/records.rs"]
 mod records;
@@ -62,6 +63,10 @@ enum Property {
     CopiedRecordDecidesNothing,
     /// New servers form no empty cluster while their store has a backup.
     NoEmptyClusterBesideBackups,
+    /// A successor has every write of the survivors that its plan has shown.
+    PlanKeepsWhatItShows,
+    /// A server that no recovery holds follows a successor only if that has all its writes.
+    FollowerLosesNothing,
 }
 
 fn server(raft_id: usize, machine: usize) -> Server {
