@@ -284,9 +284,10 @@ impl Planner<'_> {
             .map(|server| (server.raft_id, server.position))
             .collect();
         let continues = match choice.source {
-            Source::Newest => facts
-                .newest_of(member.cluster)
-                .is_none_or(|newest| !newest.position.outranks(best.position)),
+            // As in an unattended restore, a reverted disk does not win by its later elections.
+            Source::Newest => facts.newest_of(member.cluster).is_none_or(|newest| {
+                !newest.position.outranks(best.position) && !best.position.lacks(newest.committed())
+            }),
             Source::Own => true,
             Source::Backup(_) | Source::File | Source::Empty => false,
         };

@@ -182,6 +182,13 @@ fn newer_of_survivor_and_backup_is_continued_unless_a_flag_chooses() {
 }
 
 #[test]
+fn survivor_with_a_later_term_does_not_displace_writes_that_it_lacks() {
+    let facts = with_backup(with_servers(vec![survivor(1, 3, at(9, 5))]), 6);
+    let chosen = succession(&facts, Choice::default());
+    assert_eq!(chosen.data, Data::Backup(None));
+}
+
+#[test]
 fn blank_server_without_a_backup_needs_a_lost_cluster_and_a_choice() {
     let mut facts = blank();
     assert_eq!(obstacle(&facts, Source::Empty), Obstacle::NothingLost);
