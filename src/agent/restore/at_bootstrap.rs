@@ -1,7 +1,6 @@
 //! The restore at bootstrap (ADR 62). New servers form the successor of a lost cluster while its
 //! clients are held. Their leader then restores the backup, and only after that do they serve.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +9,6 @@ use quorate_api::backups::BackupAvailability;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::bucket::{Bucket, BucketError, Header};
 use quorate_backup::{Manifest, Restored};
-use quorate_base::datadir::DataDirError;
 use quorate_base::host::{chunked, lock, propagate_panic};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
@@ -23,10 +21,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::advice::unusable;
-use super::cloud::Forecast;
+use super::cloud::forecast;
 use super::hold;
 use super::member::Watcher;
-use super::observe::{Observer, check_empty_store};
+use super::observe::Observer;
+use super::partners::{found_by_others, missed_backup};
 use super::role::Roles;
 use super::uninitialised::UninitialisedServer;
 use crate::components::Components;
@@ -102,7 +101,7 @@ pub(crate) async fn run(
         Box::pin(restore),
         Box::pin(hold::run(&components, raft, cluster)),
         Box::pin(watch),
-        Box::pin(Forecast::new(&components, stores, raft, evidence.clone()).run())
+        Box::pin(forecast(&components, stores, raft, &evidence))
     );
 }
 
@@ -187,11 +186,14 @@ impl Successor<'_> {
         }
         if !*is_claimed {
             let Some(manifest) = self.stores.first().await?.manifest().await? else {
-                let checked =
-                    check_empty_store(self.components, self.stores, self.raft.status().id).await;
-                return checked
-                    .map(|()| true)
-                    .map_err(|missed| BucketError::store(missed.line));
+                // A folder that is not mounted looks like an empty store.
+                let has_seen_backup = lock(&self.components.backups.finding).knows_of_backup();
+                if has_seen_backup || found_by_others(self.components).await.is_some() {
+                    return Err(BucketError::store(
+                        missed_backup(self.components).await.line,
+                    ));
+                }
+                return Ok(true);
             };
             // Without a claim, an operator holds the clients in order to restore by hand.
             *is_claimed = manifest.backup.is_some() && manifest.clusters().contains(&self.cluster);
@@ -353,15 +355,5 @@ impl Successor<'_> {
             Ok(Applied::Refused(why)) => Err(why),
             finished => finished.map(drop).map_err(|it| it.to_string()),
         }
-    }
-}
-
-impl Components {
-    /// Makes this blank server's cluster the successor of `lost`, which serves only after its restore.
-    pub(super) async fn hold_clients_of(
-        &self,
-        lost: BTreeSet<ClusterId>,
-    ) -> Result<(), DataDirError> {
-        self.record(Predecessors::of_all(lost, false)).await
     }
 }

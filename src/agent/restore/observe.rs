@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use quorate_backup::bucket::{Bucket, BucketError};
 use quorate_backup::decide::{Cause, Stage, decide};
-use quorate_backup::observed::{Answer, CloudReport, Observed, Peer, Stored};
+use quorate_backup::observed::{Answer, CloudReport, Observed, Stored};
 use quorate_backup::{Backup, Manifest, Server};
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
-use quorate_base::types::{ClusterId, RaftId, Warning};
+use quorate_base::types::{ClusterId, RaftId};
 use quorate_server::protocol::cluster_version::cluster_version;
 use quorate_server::serve::backups::Stores;
 use quorate_state::releases::V0_9;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::clients::Clients;
 use super::cloud::Witness;
-use super::partners::{missed_backup, peers};
+use super::partners::peers;
 use super::role::Roles;
 use crate::components::Components;
 use crate::membership::evidence::Evidence;
@@ -176,15 +176,28 @@ impl<'a> Observer<'a> {
                 .obstacle_once_blank(&peers.iter().map(|peer| peer.server.raft_id).collect()),
             _ => None,
         };
+        let predecessors = components.membership.predecessors();
+        let is_released = |old: &ClusterId| predecessors.clients_follow(*old) == Some(true);
+        let (released, held) = predecessors.clusters().into_iter().partition(is_released);
         Observed {
+            own,
             member,
+            peers,
+            sources: self.stores.sources(),
+            addresses: self.stores.addresses.clone(),
+            held,
+            released,
+            heard: BTreeSet::new(),
+            proven: BTreeSet::new(),
+            knew_of_backup: lock(&components.backups.finding).knows_of_backup(),
             bootstrap_obstacle,
             manifest,
             needs_signature: components
                 .raft()
                 .is_some_and(|raft| cluster_version(&raft.shared_state()) >= V0_9),
             answer,
-            ..blank_with_empty_store(components, self.stores, own, peers)
+            stored: None,
+            cloud: None,
         }
     }
 
@@ -232,50 +245,6 @@ impl<'a> Observer<'a> {
     pub(super) fn end_outage(&mut self) {
         self.witness.forget();
         self.challenges = Challenges::default();
-    }
-}
-
-/// Asks [`decide`] whether a server without data may go on, after it has found no manifest.
-pub(super) async fn check_empty_store(
-    components: &Components,
-    stores: &Stores,
-    raft_id: RaftId,
-) -> Result<(), Warning> {
-    let peers = peers(components).await;
-    let own = components.as_server(raft_id);
-    if decide(&blank_with_empty_store(components, stores, own, peers)) == Stage::Idle {
-        return Ok(());
-    }
-    Err(missed_backup(components).await)
-}
-
-/// What a server without data observes if it finds no manifest.
-fn blank_with_empty_store(
-    components: &Components,
-    stores: &Stores,
-    own: Server,
-    peers: Vec<Peer>,
-) -> Observed {
-    let predecessors = components.membership.predecessors();
-    let is_released = |old: &ClusterId| predecessors.clients_follow(*old) == Some(true);
-    let (released, held) = predecessors.clusters().into_iter().partition(is_released);
-    Observed {
-        own,
-        member: None,
-        peers,
-        sources: stores.sources(),
-        addresses: stores.addresses.clone(),
-        held,
-        released,
-        heard: BTreeSet::new(),
-        proven: BTreeSet::new(),
-        knew_of_backup: lock(&components.backups.finding).knows_of_backup(),
-        bootstrap_obstacle: None,
-        manifest: None,
-        needs_signature: false,
-        answer: Answer::Pending,
-        stored: None,
-        cloud: None,
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::backups::BackupAvailability;
+use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::Name;
 use quorate_backup::bucket::{Bucket, BucketError};
 use quorate_backup::decide::{Cause, Stage};
@@ -137,7 +138,10 @@ impl<'a> UninitialisedServer<'a> {
         };
         let verified = self.verify(&bucket, backup).await;
         verified.map_err(|error| with_backup(unusable(&error)))?;
-        let held = components.hold_clients_of(manifest.clusters()).await;
+        // The clients wait until the successor has restored the backup.
+        let held = components
+            .record(Predecessors::of_all(manifest.clusters(), false))
+            .await;
         held.map_err(|error| with_backup(unwritable(&error)))?;
         Ok(Gate::Restores(Arc::new(Plan {
             partners: partners(components).await,

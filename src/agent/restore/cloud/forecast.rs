@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_backup::Manifest;
 use quorate_base::host::lock;
 use quorate_base::types::Warning;
 use quorate_raft::Raft;
@@ -24,103 +23,62 @@ use crate::membership::evidence::Evidence;
 /// less than this.
 const PASSING: Duration = Duration::from_mins(2);
 
-/// One server's task.
-pub(crate) struct Forecast<'a> {
-    components: &'a Components,
-    stores: &'a Stores,
-    raft: &'a Raft,
-    evidence: watch::Receiver<Evidence>,
-    /// Since when each machine has not answered.
-    silent_since: BTreeMap<String, Instant>,
-    failing_since: Option<Instant>,
+/// Runs until the agent stops, or returns at once if the settings rule an automatic restore out.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn forecast(
+    components: &Components,
+    stores: &Stores,
+    raft: &Raft,
+    evidence: &watch::Receiver<Evidence>,
+) {
+    let backups = &components.backups;
+    if !backups.obeys_store || !components.config.cloud.enabled {
+        return;
+    }
+    let (mut silent_since, mut failing_since) = (BTreeMap::new(), None::<Instant>);
+    loop {
+        sleep(READ_INTERVAL).await;
+        let manifest = lock(&backups.manifest).clone();
+        let Some(manifest) = manifest.filter(|_| raft.status().is_leader()) else {
+            (silent_since, failing_since) = (BTreeMap::new(), None);
+            *lock(&backups.forecast) = None;
+            continue;
+        };
+        let asked = async {
+            ask_cloud(components, stores, &manifest.servers).await?;
+            // A server that is down is no leftover while it belongs to the cluster.
+            let (mut known, servers) = (answering(components, evidence), raft.status().peers);
+            known.extend(servers.iter().map(|server| server.peer.rpc_addr.ip()));
+            Leftovers::find(components, stores, &manifest, &manifest.servers, known).await
+        };
+        let warning = match Box::pin(asked).await {
+            Ok(found) => {
+                failing_since = None;
+                lasting(found, &mut silent_since)
+            }
+            Err(_) if failing_since.get_or_insert_with(Instant::now).elapsed() < PASSING => {
+                continue;
+            }
+            Err(why) => Some(Warning::new(
+                format!(
+                    "{NEEDS_OPERATOR}, because they must know that these servers are gone, and {why}"
+                ),
+                "Let the servers ask their cloud; `quorate preflight` tries that. Where no cloud can \
+                 be asked, a restore needs `quorate operator raft recover`.",
+            )),
+        };
+        *lock(&backups.forecast) = warning;
+    }
 }
 
-impl<'a> Forecast<'a> {
-    pub(crate) const fn new(
-        components: &'a Components,
-        stores: &'a Stores,
-        raft: &'a Raft,
-        evidence: watch::Receiver<Evidence>,
-    ) -> Self {
-        Self {
-            components,
-            stores,
-            raft,
-            evidence,
-            silent_since: BTreeMap::new(),
-            failing_since: None,
-        }
-    }
-
-    /// Runs until the agent stops, or returns at once if the settings rule an automatic restore out.
-    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-    pub(crate) async fn run(mut self) {
-        let (backups, config) = (&self.components.backups, &self.components.config);
-        if !backups.obeys_store || !config.cloud.enabled {
-            return;
-        }
-        loop {
-            sleep(READ_INTERVAL).await;
-            let manifest = lock(&backups.manifest).clone();
-            let Some(manifest) = manifest.filter(|_| self.raft.status().is_leader()) else {
-                self.silent_since.clear();
-                self.failing_since = None;
-                *lock(&backups.forecast) = None;
-                continue;
-            };
-            let warning = match Box::pin(self.ask(&manifest)).await {
-                Ok(warning) => {
-                    self.failing_since = None;
-                    warning
-                }
-                Err(_)
-                    if self
-                        .failing_since
-                        .get_or_insert_with(Instant::now)
-                        .elapsed()
-                        < PASSING =>
-                {
-                    continue;
-                }
-                Err(why) => Some(Warning::new(
-                    format!(
-                        "{NEEDS_OPERATOR}, because they must know that these servers are gone, and {why}"
-                    ),
-                    "Let the servers ask their cloud; `quorate preflight` tries that. Where no cloud can \
-                     be asked, a restore needs `quorate operator raft recover`.",
-                )),
-            };
-            *lock(&backups.forecast) = warning;
-        }
-    }
-
-    /// Fails if the cloud cannot answer.
-    async fn ask(&mut self, manifest: &Manifest) -> Result<Option<Warning>, String> {
-        let Self {
-            components, stores, ..
-        } = *self;
-        ask_cloud(components, stores, &manifest.servers).await?;
-        // A server that is down is no leftover while it belongs to the cluster.
-        let mut known = answering(components, &self.evidence);
-        let servers = self.raft.status().peers;
-        known.extend(servers.iter().map(|server| server.peer.rpc_addr.ip()));
-        let mut found =
-            Leftovers::find(components, stores, manifest, &manifest.servers, known).await?;
-
-        self.silent_since
-            .retain(|name, _| found.machines.contains(name));
-        found.machines.retain(|name| {
-            let since = self
-                .silent_since
-                .entry(name.clone())
-                .or_insert_with(Instant::now);
-            since.elapsed() >= PASSING
-        });
-        Ok(found.describe().map(|(cause, remedy)| {
-            Warning::new(
-                format!("{cause}, so {NEEDS_OPERATOR}"),
-                format!("If {remedy}."),
-            )
-        }))
-    }
+/// The warning for the leftovers, apart from machines that have not been silent for long.
+fn lasting(mut found: Leftovers, silent_since: &mut BTreeMap<String, Instant>) -> Option<Warning> {
+    silent_since.retain(|name, _| found.machines.contains(name));
+    found.machines.retain(|name| {
+        let since = silent_since.entry(name.clone());
+        since.or_insert_with(Instant::now).elapsed() >= PASSING
+    });
+    let (cause, remedy) = found.describe()?;
+    let line = format!("{cause}, so {NEEDS_OPERATOR}");
+    Some(Warning::new(line, format!("If {remedy}.")))
 }

@@ -6,7 +6,7 @@
 mod forecast;
 mod leftovers;
 
-pub(super) use forecast::Forecast;
+pub(super) use forecast::forecast;
 
 use std::time::Duration;
 
