@@ -14,9 +14,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use arc_swap::ArcSwapOption;
-use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use futures_util::{FutureExt as _, TryFutureExt as _};
+use quorate_api::node::Pending;
 use quorate_api::{
     AccessControl, Edit, ErrorKind, NodeError, Replication, ReplicationStatus, Resolution,
 };
@@ -51,23 +51,20 @@ struct Cached {
     fresh_until: Instant,
 }
 
-/// Asks servers about tokens, and caches their answers.
-#[derive(Debug)]
-struct Resolver {
-    config: AclConfig,
-    inherited_policy: Arc<ArcSwapOption<DefaultPolicy>>,
-    router: Arc<Router>,
-    cache: Mutex<HashMap<Option<Secret>, Cached>>,
-}
+type Cache = HashMap<Option<Secret>, Cached>;
 
-/// The ACLs of one agent.
-#[derive(Debug)]
+/// The ACLs of one agent. Clones share the cache of the servers' answers.
+#[derive(Debug, Clone)]
 pub(crate) struct Access {
     pub(crate) tokens: Arc<Tokens>,
-    resolver: Arc<Resolver>,
+    config: Arc<AclConfig>,
+    router: Arc<Router>,
+    cache: Arc<Mutex<Cache>>,
     recovery: Arc<Authorizer>,
     host: Arc<dyn Host>,
 }
+
+type Resolved = Result<Arc<Authorizer>, NodeError>;
 
 impl Access {
     pub(crate) fn new(
@@ -83,16 +80,11 @@ impl Access {
         let mut recovery = Grant::new(Holder::Recovery, Some(DefaultPolicy::Deny));
         let (origin, rules) = (String::new(), rules.into());
         recovery.sources.push(Source { origin, rules });
-        let (config, cache) = (config.acl.clone(), Mutex::default());
-        let inherited_policy = Arc::clone(&tokens.inherited_policy);
         Self {
             tokens,
-            resolver: Arc::new(Resolver {
-                config,
-                inherited_policy,
-                router,
-                cache,
-            }),
+            config: Arc::new(config.acl.clone()),
+            router,
+            cache: Arc::default(),
             recovery: Arc::new(Authorizer::new(&recovery)),
             host,
         }
@@ -111,22 +103,18 @@ impl Access {
         Ok(caller)
     }
 
-    async fn resolve(
-        &self,
-        mut caller: ApiCaller,
-        how: Resolution,
-    ) -> Result<Arc<Authorizer>, NodeError> {
+    async fn resolve(&self, mut caller: ApiCaller, how: Resolution) -> Resolved {
         // Rights differ between datacenters, and only those in the own one are cached.
-        if how == Resolution::Confirmed && self.resolver.router.is_remote(&caller) {
-            let grant = self.resolver.router.ask_for(caller, call::resolve(None));
+        if how == Resolution::Confirmed && self.router.is_remote(&caller) {
+            let grant = self.router.ask_for(caller, call::resolve(None));
             return Ok(Arc::new(Authorizer::new(&Box::pin(grant).await?)));
         }
         caller.datacenter = None;
-        let is_enabled = self.resolver.policy().is_some();
+        let is_enabled = self.policy().is_some();
         // A new client knows only its own troubles, and no server could check a token for it.
         let explains_to_all = how == Resolution::Quick
             && self.tokens.awaits_enrolment()
-            && self.resolver.config.default_policy() != Some(DefaultPolicy::Deny);
+            && self.config.default_policy() != Some(DefaultPolicy::Deny);
         let is_open = !is_enabled || caller.is_administrator;
         if explains_to_all || is_open && how != Resolution::Confirmed {
             return Ok(Authorizer::unrestricted());
@@ -135,25 +123,21 @@ impl Access {
         if is_enabled && recovery.is_some_and(|token| token == *caller.secret()) {
             return Ok(Arc::clone(&self.recovery));
         }
-        let authorizer = match self.resolver.router.local() {
-            Some(local) => self.resolver.at_server(local, &caller, how).await?,
-            None => self.resolver.at_client(caller, how).await?,
+        let authorizer = match self.router.local() {
+            Some(local) => self.at_server(local, &caller, how).await?,
+            None => self.at_client(caller, how).await?,
         };
         if authorizer.is_expired(|| self.host.now_ms()) {
             return Err(NodeError::of_kind(ErrorKind::UnknownToken, ""));
         }
         Ok(authorizer)
     }
-}
 
-type Resolved = Result<Arc<Authorizer>, NodeError>;
-
-impl Resolver {
     /// The default policy of this agent's own API; `None` if that is open.
     fn policy(&self) -> Option<DefaultPolicy> {
         match self.config.default_policy() {
             own @ Some(DefaultPolicy::Deny) => own,
-            own => self.inherited_policy.load().as_deref().copied().or(own),
+            own => self.tokens.inherited_policy().or(own),
         }
     }
 
@@ -173,7 +157,7 @@ impl Resolver {
         }
     }
 
-    async fn at_client(self: &Arc<Self>, caller: ApiCaller, how: Resolution) -> Resolved {
+    async fn at_client(&self, caller: ApiCaller, how: Resolution) -> Resolved {
         if how == Resolution::Confirmed {
             return self.fetch(&caller, patience(how, false)).await;
         }
@@ -188,8 +172,8 @@ impl Resolver {
                 return Ok(Arc::clone(&cached.authorizer));
             } else if down_policy == DownPolicy::AsyncCache {
                 self.extend(&caller);
-                let resolver = Arc::clone(self);
-                tokio::spawn(async move { resolver.fetch(&caller, RETRY_DELAY).await });
+                let access = self.clone();
+                tokio::spawn(async move { access.fetch(&caller, RETRY_DELAY).await });
                 return Ok(Arc::clone(&cached.authorizer));
             }
         }
@@ -203,7 +187,7 @@ impl Resolver {
             return Ok(authorizer);
         }
         // The settings leave the policy to the servers, and none has told it yet.
-        let is_unknown = !self.config.is_stated && self.inherited_policy.load().is_none();
+        let is_unknown = !self.config.is_stated && self.tokens.inherited_policy().is_none();
         let default = self.policy().map(|default| match down_policy {
             DownPolicy::Allow => DefaultPolicy::Allow,
             DownPolicy::Deny => DefaultPolicy::Deny,
@@ -253,7 +237,7 @@ impl Resolver {
     }
 }
 
-fn remember(cache: &mut HashMap<Option<Secret>, Cached>, caller: &ApiCaller, cached: Cached) {
+fn remember(cache: &mut Cache, caller: &ApiCaller, cached: Cached) {
     cache.insert(caller.token.clone(), cached);
     if cache.len() > CACHED_MAX
         && let Some((oldest, _)) = cache.iter().min_by_key(|(_, it)| it.fresh_until)
@@ -274,15 +258,15 @@ const fn patience(how: Resolution, has_fallback: bool) -> Duration {
 
 impl AccessControl for Access {
     fn default_policy(&self) -> Option<DefaultPolicy> {
-        self.resolver.policy()
+        self.policy()
     }
 
     fn is_enforced_at(&self, server: quorate_base::types::NodeId) -> Option<bool> {
-        self.resolver.router.local()?.guard().is_enforced_at(server)
+        self.router.local()?.guard().is_enforced_at(server)
     }
 
     fn management_token(&self) -> Option<Secret> {
-        self.resolver.router.local()?.guard().management_token()
+        self.router.local()?.guard().management_token()
     }
 
     fn identify(&self, caller: &ApiCaller) -> ApiCaller {
@@ -290,10 +274,10 @@ impl AccessControl for Access {
     }
 
     fn is_revoked(&self, caller: &ApiCaller) -> bool {
-        if let Some(local) = self.resolver.router.local() {
+        if let Some(local) = self.router.local() {
             return local.guard().authorizer(caller).is_err();
         }
-        let cache = lock(&self.resolver.cache);
+        let cache = lock(&self.cache);
         let cached = cache.get(&caller.token);
         cached.is_some_and(|it| it.authorizer.is_expired(|| self.host.now_ms()))
     }
@@ -302,51 +286,21 @@ impl AccessControl for Access {
         self.resolve(caller, how).boxed()
     }
 
-    fn grant(
-        &self,
-        caller: ApiCaller,
-        accessor: Option<String>,
-    ) -> BoxFuture<'_, Result<Grant, NodeError>> {
-        self.resolver
-            .router
-            .ask_for(caller, call::resolve(accessor))
-            .boxed()
+    fn grant(&self, caller: ApiCaller, accessor: Option<String>) -> Pending<'_, Grant> {
+        self.router.ask_for(caller, call::resolve(accessor)).boxed()
     }
 
-    fn edit(
-        &self,
-        caller: ApiCaller,
-        edit: Edit,
-    ) -> BoxFuture<'_, Result<Option<Object>, NodeError>> {
-        self.resolver
-            .router
-            .ask_for(caller, call::edit_acl(edit))
-            .boxed()
+    fn edit(&self, caller: ApiCaller, edit: Edit) -> Pending<'_, Option<Object>> {
+        self.router.ask_for(caller, call::edit_acl(edit)).boxed()
     }
 
-    fn replication(
-        &self,
-        caller: ApiCaller,
-        what: Replication,
-    ) -> BoxFuture<'_, Result<ReplicationStatus, NodeError>> {
-        self.resolver
-            .router
-            .ask_for(caller, call::replication(what))
-            .boxed()
+    fn replication(&self, caller: ApiCaller, what: Replication) -> Pending<'_, ReplicationStatus> {
+        self.router.ask_for(caller, call::replication(what)).boxed()
     }
 
-    fn set_token(
-        &self,
-        setting: TokenSetting,
-        token: String,
-    ) -> BoxFuture<'_, Result<(), NodeError>> {
-        async move {
-            self.tokens
-                .set(setting, &token)
-                .await
-                .map_err(NodeError::Failed)
-        }
-        .boxed()
+    fn set_token(&self, setting: TokenSetting, token: String) -> Pending<'_, ()> {
+        let stored = async move { self.tokens.set(setting, &token).await };
+        stored.map_err(NodeError::Failed).boxed()
     }
 }
 

@@ -48,7 +48,7 @@ pub(crate) struct Tokens {
     now: ArcSwap<AgentTokens>,
     layers: Mutex<Layers>,
     /// The servers' default policy. A new client takes it for `deny`.
-    pub(crate) inherited_policy: Arc<ArcSwapOption<DefaultPolicy>>,
+    inherited_policy: ArcSwapOption<DefaultPolicy>,
     /// Whether a server has said that it does not know the issued token.
     is_doubted: AtomicBool,
     /// Whether this is a new client that no server has enrolled yet.
@@ -99,7 +99,7 @@ impl Tokens {
                 are_rights_known: false,
                 generated_recovery: None,
             }),
-            inherited_policy: Arc::default(),
+            inherited_policy: ArcSwapOption::empty(),
             is_doubted: AtomicBool::new(false),
             awaits_enrolment: AtomicBool::new(false),
             guesses_rights: AtomicBool::new(false),
@@ -148,6 +148,10 @@ impl Tokens {
         self.awaits_enrolment.store(true, Ordering::Relaxed);
         self.guesses_rights.store(true, Ordering::Relaxed);
         self.guard_without_token();
+    }
+
+    pub(super) fn inherited_policy(&self) -> Option<DefaultPolicy> {
+        self.inherited_policy.load().as_deref().copied()
     }
 
     pub(crate) fn awaits_enrolment(&self) -> bool {
