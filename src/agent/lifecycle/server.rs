@@ -27,7 +27,6 @@ use crate::components::ServerComponents;
 use crate::error::AgentError;
 use crate::join::Sources;
 use crate::membership::cluster_id::Membership;
-use crate::membership::duplicate;
 use crate::membership::evidence::Evidence;
 use crate::peers::datacenters::{self, Datacenters};
 use crate::server::admission::{self, ServerAdmission};
@@ -36,6 +35,7 @@ use crate::server::bootstrap::{
 };
 use crate::server::identity::Starting;
 use crate::server::{recover, rejoin_age, removed};
+use crate::shutdown::duplicate;
 
 /// Raft's directory in the data directory.
 const RAFT_DIR: &str = "raft";

@@ -4,8 +4,6 @@
 pub(crate) mod adopt;
 pub(crate) mod cluster_id;
 pub(crate) mod conflicts;
-pub(crate) mod duplicate;
 pub(crate) mod evidence;
-pub(crate) mod generation;
 pub(crate) mod gossip_keys;
 pub(crate) mod member_log;

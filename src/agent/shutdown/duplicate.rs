@@ -32,8 +32,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::evidence::Evidence;
 use crate::error::{AgentError, End};
+use crate::membership::evidence::Evidence;
 
 const RECORD: &str = "duplicate";
 
