@@ -1,6 +1,7 @@
 //! The components of a running agent, and operations that span several of them, such as a manual
 //! join or shutdown.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quorate_api::{AccessControl as _, ErrorKind, NodeError};
@@ -113,6 +114,17 @@ impl Components {
         Some((&server.raft, server.stores.as_ref()?))
     }
 
+    /// Whether this is a client whose enrolment includes the gossip keys.
+    pub(crate) fn gets_keys_from_servers(&self) -> bool {
+        let joiner = self.joiner.as_ref();
+        joiner.is_some_and(|joiner| joiner.stored.gets_keys())
+    }
+
+    /// Whether the gossip keys come from an enrolment or a secret file, and not from the settings.
+    pub(crate) fn has_issued_keys(&self) -> bool {
+        self.gets_keys_from_servers() || self.config.secret.content.is_some()
+    }
+
     /// Tells what is observed about a warning; `None` if all is well.
     pub(crate) fn warn(&self, code: WarningCode, warning: Option<Warning>) {
         self.why.warnings.set(code, warning);
@@ -147,16 +159,11 @@ impl Components {
             (has_key, "gossip encryption"),
             (denies, "default deny"),
         ];
-        let on: Vec<_> = all
-            .iter()
-            .filter(|(is_on, _)| *is_on)
-            .map(|(_, name)| name)
-            .collect();
-        let credentials = if on.is_empty() {
-            "no credentials".to_owned()
-        } else {
-            join_with(on.iter(), ", ")
-        };
+        let on = all.iter().filter(|(is_on, _)| *is_on);
+        let mut credentials = join_with(on.map(|(_, name)| name), ", ");
+        if credentials.is_empty() {
+            credentials.push_str("no credentials");
+        }
         let allowed = &self.config.gossip_lan.allowed;
         if !allowed.is_empty() {
             format!(
@@ -193,12 +200,7 @@ impl Components {
         address: &str,
         caller: ApiCaller,
     ) -> Result<usize, NodeError> {
-        let parsed = join_address(address)?;
-        let found = self.lookup.address(&parsed).await;
-        let found = found.map_err(|why| {
-            NodeError::Failed(format!("failed to resolve {address}: {}", why.reason))
-        })?;
-        let found = found.addresses;
+        let (_, found) = self.resolve_join_address(address).await?;
         let lan_addresses = format!("[{}]", join_with(found.iter(), ", "));
         info!(target: "agent", %lan_addresses, "(LAN) joining");
         let report = enrol_and_join(&self.gossip, self.joiner.as_deref(), &found, false).await;
@@ -225,17 +227,26 @@ impl Components {
         info!(target: "agent", number_of_nodes = reached, "(LAN) joined");
         Ok(reached)
     }
-}
 
-/// Parses an address from the API. The parser's error would repeat a provider string with its secrets.
-pub(crate) fn join_address(text: &str) -> Result<Address, NodeError> {
-    let parsed = if JoinSource::is_query(text) {
-        Err(
-            "the agent resolves a provider string only from its settings; give an address"
-                .to_owned(),
-        )
-    } else {
-        text.parse::<Address>().map_err(|error| error.to_string())
-    };
-    parsed.map_err(NodeError::Invalid)
+    /// Parses an address from the API, and looks it up.
+    pub(crate) async fn resolve_join_address(
+        &self,
+        text: &str,
+    ) -> Result<(Address, Vec<SocketAddr>), NodeError> {
+        // The parser's error would repeat a provider string with its secrets.
+        if JoinSource::is_query(text) {
+            let why =
+                "the agent resolves a provider string only from its settings; give an address";
+            return Err(NodeError::Invalid(why.to_owned()));
+        }
+        let address = text.parse::<Address>();
+        let address = address.map_err(|error| NodeError::Invalid(error.to_string()))?;
+        match self.lookup.address(&address).await {
+            Ok(found) => Ok((address, found.addresses)),
+            Err(why) => Err(NodeError::Failed(format!(
+                "failed to resolve {text}: {}",
+                why.reason
+            ))),
+        }
+    }
 }

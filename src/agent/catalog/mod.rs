@@ -15,13 +15,12 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use quorate_api::{ApiCaller, ErrorKind};
 use quorate_base::acl::Initiator;
-use quorate_base::types::{Announcement, CONSUL_VERSION, FleetInterval, MemberStatus};
+use quorate_base::types::{CONSUL_VERSION, FleetInterval, MemberStatus};
 use quorate_config::Config;
 use quorate_gossip::Gossip;
 use quorate_http::{Consistency, Found, NodeError, Read};
-use quorate_raft::view::RaftView;
 use quorate_server::protocol::call;
-use quorate_services::Catalogue;
+use quorate_services::{CatalogFor, Catalogue, Services};
 use quorate_state::{
     Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,
 };
@@ -44,55 +43,44 @@ const SYNC_JITTER: FleetInterval = FleetInterval {
 };
 
 /// Reads and writes the service catalog by sending requests to the servers.
-#[derive(Debug, Clone)]
-pub(crate) struct AgentCatalog {
+#[derive(Debug)]
+struct AgentCatalog {
+    components: Arc<Components>,
     caller: ApiCaller,
-    router: Arc<Router>,
-    gossip: Gossip,
-    settings: watch::Receiver<Arc<Config>>,
-    raft_view: watch::Receiver<RaftView>,
-    machine: Arc<OwnMachine>,
     /// The epoch for the next write, as `serve/sync_epochs.rs` describes. It is `None` if an earlier
     /// write may still be on its way, including one from before this agent's start.
     epoch: Arc<Mutex<Option<u64>>>,
 }
 
-impl AgentCatalog {
-    pub(crate) fn new(components: &Components) -> Self {
-        Self {
-            router: Arc::clone(&components.router),
-            gossip: components.gossip.clone(),
-            settings: components.settings.watch(),
-            raft_view: components.raft_view.clone(),
-            machine: Arc::clone(&components.machine),
-            epoch: Arc::default(),
-            caller: ApiCaller::default(),
-        }
-    }
-
-    pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
-        Self {
+/// Runs the checks of this agent's services, and keeps the catalog in line with them.
+pub(crate) async fn run_services(components: Arc<Components>) {
+    let (services, epoch) = (components.services.clone(), Arc::default());
+    let catalog_for: CatalogFor = Arc::new(move |caller| {
+        Arc::new(AgentCatalog {
+            components: Arc::clone(&components),
             caller,
-            ..self.clone()
-        }
-    }
+            epoch: Arc::clone(&epoch),
+        })
+    });
+    services.run(catalog_for).await;
+}
 
-    fn record(&self) -> NodeRecord {
-        let meta = own_meta(&self.machine, &self.settings.borrow());
-        record(&self.gossip.own(), meta)
+impl AgentCatalog {
+    fn router(&self) -> &Router {
+        &self.components.router
     }
 
     /// Whether this agent is leaving or has left, in which case it must not register itself again.
     fn is_leaving(&self) -> bool {
-        let own = self.gossip.own().node_id;
-        let roster = self.gossip.roster();
+        let gossip = &self.components.gossip;
+        let (own, roster) = (gossip.own().node_id, gossip.roster());
         let own = roster.get(own);
         own.is_some_and(|own| matches!(own.status, MemberStatus::Leaving | MemberStatus::Left))
     }
 
     async fn read_node(&self, node: String, newer_than: Option<u64>) -> Result<Found, NodeError> {
         // The sync writes nothing if the entry is right, so no late write may follow the read.
-        if node == self.gossip.own().name.as_str() {
+        if node == self.components.gossip.own().name.as_str() {
             self.ensure_epoch(&mut *self.epoch.lock().await).await?;
         }
         let read = Read {
@@ -101,7 +89,7 @@ impl AgentCatalog {
             min_index: newer_than,
             wait: BLOCKING_WAIT,
         };
-        self.router
+        self.router()
             .ask_for(self.caller.clone(), call::read(read))
             .await
     }
@@ -109,7 +97,7 @@ impl AgentCatalog {
     /// Gets an epoch if this agent has none, so that no earlier write can arrive any more.
     async fn ensure_epoch(&self, epoch: &mut Option<u64>) -> Result<(), NodeError> {
         if epoch.is_none() {
-            *epoch = Some(self.router.ask(call::sync_epoch()).await?);
+            *epoch = Some(self.router().ask(call::sync_epoch()).await?);
         }
         Ok(())
     }
@@ -123,7 +111,7 @@ impl AgentCatalog {
             let mut caller = self.caller.clone().initiated_by(Initiator::CatalogSync);
             caller.sync_epoch = sent;
             match self
-                .router
+                .router()
                 .ask_for(caller, call::write(command.clone()))
                 .await
             {
@@ -153,22 +141,28 @@ fn is_rejection(error: &NodeError) -> bool {
 
 impl Catalogue for AgentCatalog {
     fn node(&self) -> NodeInfo {
-        let record = self.record();
+        let Components {
+            gossip,
+            machine,
+            settings,
+            ..
+        } = &*self.components;
         NodeInfo {
-            locality: self.machine.location().locality.clone(),
-            ..tagged_node(record, &self.settings.borrow().tagged_addresses)
+            locality: machine.location().locality.clone(),
+            ..own_node(gossip, machine, &settings.now())
         }
     }
 
     fn agents(&self) -> usize {
-        self.gossip.roster().alive()
+        self.components.gossip.roster().alive()
     }
 
     fn ready(&self) -> BoxFuture<'_, ()> {
         async {
-            self.router.servers_known().await;
-            let (mut view, mut members) = (self.raft_view.clone(), self.gossip.watch_servers());
-            while !self.router.may_register() || self.is_leaving() {
+            self.router().servers_known().await;
+            let mut view = self.components.raft_view.clone();
+            let mut members = self.components.gossip.watch_servers();
+            while !self.router().may_register() || self.is_leaving() {
                 tokio::select! {
                     Ok(()) = view.changed() => {}
                     Ok(()) = members.changed() => {}
@@ -221,10 +215,7 @@ pub(crate) async fn sync_on_changes(
         tokio::select! {
             Ok(()) = settings.changed() => {
                 let now = Arc::clone(&settings.borrow_and_update());
-                components.access.tokens.reload(&now.acl.tokens).await;
-                services.configure(service_store::rules(&now), now.tls_of_checks());
-                let definitions = &now.definitions;
-                services.take_files(&definitions.services, &definitions.checks).await;
+                take_settings(&components, &now).await;
                 services.look_again();
                 continue;
             }
@@ -246,6 +237,19 @@ pub(crate) async fn sync_on_changes(
     }
 }
 
+/// Applies the tokens and the definitions of reloaded settings.
+pub(crate) async fn take_settings(components: &Components, config: &Config) {
+    components.access.tokens.reload(&config.acl.tokens).await;
+    configure(&components.services, config).await;
+}
+
+/// Gives the services the definitions in the files, and the rules for checks.
+pub(crate) async fn configure(services: &Services, config: &Config) {
+    services.configure(service_store::rules(config), config.tls_of_checks());
+    let files = &config.definitions;
+    services.take_files(&files.services, &files.checks).await;
+}
+
 /// The metadata of the node: its place, overridden by `node_meta`, and the entries that Consul adds.
 pub(crate) fn own_meta(machine: &OwnMachine, config: &Config) -> BTreeMap<String, String> {
     let mut all = machine.location().meta.clone();
@@ -255,32 +259,23 @@ pub(crate) fn own_meta(machine: &OwnMachine, config: &Config) -> BTreeMap<String
     all
 }
 
-/// Builds this agent's catalog record.
-fn record(says: &Announcement, meta: BTreeMap<String, String>) -> NodeRecord {
-    NodeRecord {
-        id: says.node_id,
-        name: says.name.clone(),
-        address: says.gossip_addr.ip(),
-        datacenter: says.datacenter.to_string(),
-        meta: meta.into_iter().collect(),
-    }
-}
-
-/// Builds this agent's full catalog entry from `record`, and adds the extra addresses in
-/// `tagged`.
-fn tagged_node(record: NodeRecord, tagged: &BTreeMap<String, String>) -> NodeInfo {
+/// This agent's catalog entry, without its locality.
+pub(crate) fn own_node(gossip: &Gossip, machine: &OwnMachine, config: &Config) -> NodeInfo {
+    let own = gossip.own();
+    let record = NodeRecord {
+        id: own.node_id,
+        name: own.name,
+        address: own.gossip_addr.ip(),
+        datacenter: own.datacenter.to_string(),
+        meta: own_meta(machine, config).into_iter().collect(),
+    };
     let entry = NodeEntry {
         record,
         create_index: 0,
         modify_index: 0,
     };
     let mut info = CatalogNode::from(entry).info;
-    info.tagged_addresses.extend(tagged.clone());
+    let tagged = config.tagged_addresses.clone();
+    info.tagged_addresses.extend(tagged);
     info
-}
-
-/// This agent's catalog entry at startup.
-pub(crate) fn own_node(gossip: &Gossip, machine: &OwnMachine, config: &Config) -> NodeInfo {
-    let record = record(&gossip.own(), own_meta(machine, config));
-    tagged_node(record, &config.tagged_addresses)
 }

@@ -8,10 +8,11 @@ use quorate_server::serve::{limits, session_timers};
 use tokio::sync::watch;
 
 use super::enrolled::ca_file;
+use super::gossip::{drop_removed_keys, follow_keys};
 use super::replica_link::ReplicaLink;
+use super::secret::rotation;
 use super::server::TaskResources;
 use crate::access::servers_policy;
-use crate::catalog::AgentCatalog;
 use crate::components::{Components, ServerComponents};
 use crate::error::End;
 use crate::join::lookup::wan::WanLookup;
@@ -28,7 +29,7 @@ use crate::server::bootstrap::Gate;
 use crate::server::lost_writes::LostWrites;
 use crate::server::{addresses, rejoin_age};
 use crate::settings::{auto_reload, changed_files};
-use crate::shutdown::{default_deny, duplicate, generation, removal};
+use crate::shutdown::{corrected_sources, default_deny, duplicate, generation, removal};
 use crate::status::Publisher;
 use crate::tasks::Tasks;
 use crate::warnings::{acl, clocks};
@@ -36,25 +37,16 @@ use crate::{catalog, restore, warnings, why};
 
 /// Starts the tasks that run on both servers and clients.
 pub(super) fn common(components: &Arc<Components>, tasks: &Tasks) {
-    let (gossip, membership, evidence) = (
-        &components.gossip,
-        &components.membership,
-        &components.evidence,
-    );
+    let (gossip, evidence) = (&components.gossip, &components.evidence);
     limits(components, tasks);
     services(components, tasks);
+    let settings = || Arc::clone(&components.settings);
     if components.config.auto_reload_config {
-        tasks.spawn(
-            "auto-reload",
-            auto_reload::watch(Arc::clone(&components.settings)),
-        );
+        tasks.spawn("auto-reload", auto_reload::watch(settings()));
     }
     if !components.config.files.is_empty() {
-        let settings = Arc::clone(&components.settings);
-        tasks.spawn(
-            "changed-files",
-            changed_files::watch(settings, components.dir.clone()),
-        );
+        let dir = components.dir.clone();
+        tasks.spawn("changed-files", changed_files::watch(settings(), dir));
     }
     if components.config.https_port.is_some() && components.config.awaits_https_certificate() {
         tasks.spawn("ca-file", ca_file::run(Arc::clone(components)));
@@ -67,53 +59,22 @@ pub(super) fn common(components: &Arc<Components>, tasks: &Tasks) {
     tasks.spawn("coordinate", coordinate::publish(Arc::clone(components)));
     let left = components.why.left.clone();
     tasks.spawn("member-log", member_log::run(gossip.watch_roster(), left));
-    tasks.spawn(
-        "announce",
-        cluster_id::announce(membership.watch(), gossip.clone()),
-    );
+    let cluster = components.membership.watch();
+    tasks.spawn("announce", cluster_id::announce(cluster, gossip.clone()));
     tasks.spawn("open", conflicts::open(gossip.clone(), evidence.clone()));
     tasks.spawn(
         "succession",
         restore::run(Arc::clone(components), evidence.clone()),
     );
-    let outranked = generation::run(
-        gossip.clone(),
-        components.dir.clone(),
-        components.end.clone(),
-    );
-    tasks.spawn("generation", outranked);
-    let end = components.end.clone();
-    let is_id_configured = components.config.node_id.is_some();
-    tasks.spawn(
-        "duplicate",
-        duplicate::run(
-            gossip.clone(),
-            evidence.clone(),
-            components.raft().cloned(),
-            components.dir.clone(),
-            is_id_configured,
-            components.joiner.clone(),
-            end,
-        ),
-    );
+    tasks.spawn("generation", generation::run(Arc::clone(components)));
+    tasks.spawn("duplicate", duplicate::run(Arc::clone(components)));
 }
 
 /// Starts the tasks that run only on clients.
 pub(super) fn client(components: &Arc<Components>, tasks: &Tasks, prober: Prober) {
-    let (gossip, membership, evidence) = (
-        &components.gossip,
-        &components.membership,
-        &components.evidence,
-    );
-    let correction = adopt::restart_when_corrected(
-        gossip.clone(),
-        Arc::clone(membership),
-        evidence.clone(),
-        components.dir.clone(),
-        components.end.clone(),
-    );
-    tasks.spawn("correction", correction);
-    let adoption = adopt::run(gossip.clone(), Arc::clone(membership), evidence.clone());
+    tasks.spawn("correction", corrected_sources::run(Arc::clone(components)));
+    let (gossip, membership) = (components.gossip.clone(), &components.membership);
+    let adoption = adopt::run(gossip, Arc::clone(membership), components.evidence.clone());
     tasks.spawn("adopt", adoption);
     if !components.access.tokens.inherits() {
         let it = Arc::clone(components);
@@ -165,10 +126,8 @@ pub(super) fn server(
         reviewer.issuer().run(&reviewer).await;
     });
     if components.config.secret.is_set() {
-        tasks.spawn(
-            "rotation",
-            super::secret::rotation::run(Arc::clone(components), local.clone()),
-        );
+        let rotating = rotation::run(Arc::clone(components), local.clone());
+        tasks.spawn("rotation", rotating);
     }
     tasks.spawn("quota", limits::watch(local.clone(), warnings.clone()));
     tasks.spawn("removed", removal::run(Arc::clone(components)));
@@ -277,32 +236,16 @@ fn services(components: &Arc<Components>, tasks: &Tasks) {
             catalog::aliases::guard_aliases(Arc::clone(components)),
         );
     }
-    let catalog = AgentCatalog::new(components);
-    let services = components.services.clone();
-    tasks.spawn("services", async move {
-        services
-            .run(Arc::new(move |caller| Arc::new(catalog.for_caller(caller))))
-            .await;
-    });
+    tasks.spawn("services", catalog::run_services(Arc::clone(components)));
 }
 
 /// Starts the tasks that keep gossip keys and the credentials of enrolled clients up to date.
 pub(super) fn renewal(components: &Arc<Components>, tasks: &Tasks) {
-    let gets_keys = components
-        .joiner
-        .as_ref()
-        .is_some_and(|it| it.stored.gets_keys());
-    if gets_keys {
-        tasks.spawn(
-            "gossip-keys",
-            super::gossip::follow_keys(Arc::clone(components)),
-        );
+    if components.gets_keys_from_servers() {
+        tasks.spawn("gossip-keys", follow_keys(Arc::clone(components)));
     }
-    if gets_keys || components.config.secret.content.is_some() {
-        tasks.spawn(
-            "removed-keys",
-            super::gossip::drop_removed_keys(Arc::clone(components)),
-        );
+    if components.has_issued_keys() {
+        tasks.spawn("removed-keys", drop_removed_keys(Arc::clone(components)));
     }
 }
 

@@ -376,11 +376,7 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip, machine: &OwnMa
     let node = catalog::own_node(gossip, machine, config);
     let services = Services::new(service_store::rules(config), node, Arc::new(file_store));
     services.limit_to(base.host.memory());
-    services.configure(service_store::rules(config), config.tls_of_checks());
-    let definitions = &config.definitions;
-    services
-        .take_files(&definitions.services, &definitions.checks)
-        .await;
+    catalog::configure(&services, config).await;
     services.set_boot(quorate_base::host::boot_id(&*base.host));
     if base.former.is_none() && gossip.own().cluster.is_none() {
         Box::pin(services.adopt_old_files()).await;

@@ -3,16 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_base::datadir::DataDir;
 use quorate_base::log::warn;
 use quorate_base::types::chain;
 use quorate_gossip::Gossip;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use super::cluster_id::{Membership, candidate};
 use super::conflicts;
 use super::evidence::Evidence;
-use crate::error::End;
 
 /// Interval at which a client retries adopting the servers' cluster id. It retries if writing the
 /// id to disk failed, or if the servers announce different ids.
@@ -44,29 +42,5 @@ pub(crate) async fn run(
         if members.changed().await.is_err() {
             return;
         }
-    }
-}
-
-/// Restarts a client that has met two clusters once its sources drop an address, as they do when an
-/// operator corrects a tag. The client's member list may be that of the wrong cluster, so it begins anew.
-pub(crate) async fn restart_when_corrected(
-    gossip: Gossip,
-    membership: Arc<Membership>,
-    mut evidence: watch::Receiver<Evidence>,
-    dir: DataDir,
-    end: mpsc::Sender<End>,
-) {
-    let mut listed = evidence.borrow_and_update().listed.clone();
-    while evidence.changed().await.is_ok() && membership.cluster().is_none() {
-        let before = std::mem::replace(&mut listed, evidence.borrow_and_update().listed.clone());
-        if before.is_subset(&listed) || conflicts::ambiguity(&gossip).is_none() {
-            continue;
-        }
-        if let Err(error) = dir.work(|dir| dir.store_peers(&[])).await {
-            warn!(target: "agent", error = %chain(&error), "cannot forget the stored members");
-        }
-        warn!(target: "agent", "the join sources have changed; choosing a cluster again");
-        let _already_ending = end.try_send(End::Restart);
-        return;
     }
 }

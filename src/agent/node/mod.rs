@@ -190,10 +190,8 @@ impl Node for AgentNode {
         let fetching = move |failed| self.clone().fetching_keys(failed);
         async move {
             let components = &self.components;
-            let has_issued_keys = components.config.secret.content.is_some()
-                || (components.joiner.as_ref()).is_some_and(|joiner| joiner.stored.gets_keys());
             if change.is_some()
-                && has_issued_keys
+                && components.has_issued_keys()
                 && let Err(why) = self.reaches_servers().await
             {
                 let member = Arc::new(components.gossip.own());
@@ -381,23 +379,11 @@ impl Node for AgentNode {
             read.map_err(NodeError::Failed)?;
             // Sync before returning, because the caller expects the reloaded services to be in the
             // catalog.
-            let settings = self.components.settings.now();
-            self.components
-                .access
-                .tokens
-                .reload(&settings.acl.tokens)
-                .await;
-            let services = &self.components.services;
-            let definitions = &settings.definitions;
-            services
-                .take_files(&definitions.services, &definitions.checks)
-                .await;
+            let settings = &self.components.settings;
+            catalog::take_settings(&self.components, &settings.now()).await;
             // Ignore a failed catalog write: it has already been logged and will be retried.
-            drop(services.synced().await);
-            self.components
-                .settings
-                .all_applied()
-                .map_err(NodeError::Failed)
+            drop(self.components.services.synced().await);
+            settings.all_applied().map_err(NodeError::Failed)
         }
         .boxed()
     }

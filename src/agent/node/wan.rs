@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
+use quorate_api::node::Pending;
 use quorate_api::wan::{FailedOver, Failover, Wan, translate_instance};
 use quorate_api::{ApiCaller, NodeError};
 use quorate_autojoin::peers::datacenters::Listed;
@@ -11,7 +11,7 @@ use quorate_base::types::Member;
 use quorate_gossip::members::alive_servers;
 use quorate_server::protocol::call;
 
-use crate::components::{Components, join_address};
+use crate::components::Components;
 use crate::join::lookup::wan::server_port;
 use crate::peers::datacenters::Datacenters;
 
@@ -24,13 +24,9 @@ impl Components {
 
     async fn join_datacenter(&self, text: &str) -> Result<(), NodeError> {
         let table = self.table()?;
-        let address = join_address(text)?;
-        let found = self.lookup.address(&address).await;
-        let found = found.map_err(|why| {
-            NodeError::Failed(format!("failed to resolve {text}: {}", why.reason))
-        })?;
+        let (address, found) = self.resolve_join_address(text).await?;
         let mut joined = Err(NodeError::Failed(format!("{text} has no address")));
-        for addr in found.addresses {
+        for addr in found {
             let alias = address
                 .port()
                 .map_or_else(|| Some(addr.port()), |_| self.config.wan.port);
@@ -67,7 +63,7 @@ impl Wan for Components {
         self.config.wan.translates
     }
 
-    fn datacenters(&self) -> BoxFuture<'_, Result<Vec<Listed>, NodeError>> {
+    fn datacenters(&self) -> Pending<'_, Vec<Listed>> {
         self.listed().boxed()
     }
 
@@ -77,19 +73,15 @@ impl Wan for Components {
         listed.flat_map(|datacenter| datacenter.servers).collect()
     }
 
-    fn join_wan<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<(), NodeError>> {
+    fn join_wan<'a>(&'a self, address: &'a str) -> Pending<'a, ()> {
         self.join_datacenter(address).boxed()
     }
 
-    fn force_leave_wan<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), NodeError>> {
+    fn force_leave_wan<'a>(&'a self, name: &'a str) -> Pending<'a, ()> {
         async move { self.table()?.force_leave(name).await }.boxed()
     }
 
-    fn fail_over(
-        &self,
-        caller: ApiCaller,
-        failover: Failover,
-    ) -> BoxFuture<'_, Result<FailedOver, NodeError>> {
+    fn fail_over(&self, caller: ApiCaller, failover: Failover) -> Pending<'_, FailedOver> {
         async move {
             let call = call::fail_over(failover);
             let outcome = self.router.ask_for(caller.clone(), call).await;

@@ -25,15 +25,12 @@ use std::sync::Arc;
 use quorate_base::datadir::DataDir;
 use quorate_base::log::warn;
 use quorate_base::types::{NodeId, RaftId, chain};
-use quorate_enrol::Joiner;
-use quorate_gossip::{Conflict, ConflictKind, Gossip, RefusedBy, SeenConflict};
-use quorate_raft::Raft;
+use quorate_gossip::{Conflict, ConflictKind, RefusedBy, SeenConflict};
 use serde::{Deserialize, Serialize};
-use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use crate::components::Components;
 use crate::error::{AgentError, End};
-use crate::membership::evidence::Evidence;
 
 const RECORD: &str = "duplicate";
 
@@ -73,19 +70,14 @@ pub(crate) fn check(dir: &DataDir, node_id: NodeId, raft_id: RaftId) -> Result<(
 
 /// Shuts the agent down if it turns out to run on a copy of a live member's data directory. Runs
 /// until that happens or gossip shuts down.
-pub(crate) async fn run(
-    gossip: Gossip,
-    evidence: watch::Receiver<Evidence>,
-    raft: Option<Raft>,
-    dir: DataDir,
-    is_id_configured: bool,
-    joiner: Option<Arc<Joiner>>,
-    end: mpsc::Sender<End>,
-) {
-    let Some(conflict) = until_certain(&gossip, evidence, raft.as_ref()).await else {
+pub(crate) async fn run(components: Arc<Components>) {
+    let Some(conflict) = until_certain(&components).await else {
         return;
     };
-    if let Some(joiner) = joiner.filter(|joiner| joiner.stored.context.borrow().machine.is_some())
+    let (dir, end) = (&components.dir, &components.end);
+    let is_id_configured = components.config.node_id.is_some();
+    if let Some(joiner) = &components.joiner
+        && joiner.stored.context.borrow().machine.is_some()
         && !is_id_configured
         && joiner.stored.give_up_key().await.is_ok()
     {
@@ -93,8 +85,8 @@ pub(crate) async fn run(
         let _already_ending = end.try_send(End::Restart);
         return;
     }
-    let own = gossip.own();
-    let mut advice = advice(is_id_configured, &dir);
+    let own = components.gossip.own();
+    let mut advice = advice(is_id_configured, dir);
     // A blank server with a configured id may be a replacement that has started early.
     if let Some(server) = own.server()
         && (own.cluster.is_some() || !is_id_configured)
@@ -105,7 +97,7 @@ pub(crate) async fn run(
             other: conflict.theirs.addr,
         };
         match dir.work(move |dir| dir.store(RECORD, &found)).await {
-            Ok(()) => advice = found.advice(&dir),
+            Ok(()) => advice = found.advice(dir),
             Err(error) => {
                 warn!(target: "agent", error = %chain(&error), "cannot record that this server is a copy");
             }
@@ -116,11 +108,9 @@ pub(crate) async fn run(
 }
 
 /// Returns the conflict that shows this agent to be the copy, or `None` once gossip has shut down.
-async fn until_certain(
-    gossip: &Gossip,
-    mut evidence: watch::Receiver<Evidence>,
-    raft: Option<&Raft>,
-) -> Option<Conflict> {
+async fn until_certain(components: &Components) -> Option<Conflict> {
+    let (gossip, raft) = (&components.gossip, components.raft());
+    let mut evidence = components.evidence.clone();
     let mut conflicts = gossip.conflicts();
     let mut members = gossip.watch_servers();
     let mut first_round_ended = None;

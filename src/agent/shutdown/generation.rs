@@ -7,16 +7,16 @@
 
 use std::sync::Arc;
 
-use quorate_base::datadir::DataDir;
 use quorate_base::log::warn;
 use quorate_base::types::Announcement;
 use quorate_gossip::{Conflict, ConflictKind, Gossip, RefusedBy};
-use tokio::sync::mpsc;
 
+use crate::components::Components;
 use crate::error::End;
 
 /// Runs until it asks for the restart, or gossip shuts down.
-pub(crate) async fn run(gossip: Gossip, dir: DataDir, end: mpsc::Sender<End>) {
+pub(crate) async fn run(components: Arc<Components>) {
+    let (gossip, dir) = (&components.gossip, &components.dir);
     let (mut conflicts, own) = (gossip.conflicts(), gossip.own());
     loop {
         let seen = Arc::clone(&conflicts.borrow_and_update());
@@ -24,14 +24,14 @@ pub(crate) async fn run(gossip: Gossip, dir: DataDir, end: mpsc::Sender<End>) {
             .iter()
             .find_map(|it| Some((higher(&own, &it.conflict)?, it.conflict.theirs.addr)));
         if let Some((generation, addr)) = found
-            && !was_admitted(&gossip, &own)
+            && !was_admitted(gossip, &own)
             && !gossip.is_own_id_used_at(addr).await
         {
             match dir.work(move |dir| dir.store_generation(generation)).await {
                 Ok(()) => {
                     warn!(target: "agent", %addr,
                         "a former process with this node id has a later start time; restarting to replace it");
-                    let _already_ending = end.try_send(End::Restart);
+                    let _already_ending = components.end.try_send(End::Restart);
                     return;
                 }
                 Err(error) => warn!(target: "agent", %error, "cannot store the generation"),

@@ -1,5 +1,6 @@
 //! The ways in which an agent ends in order: it leaves, it is removed, or it only stops.
 
+pub(crate) mod corrected_sources;
 pub(crate) mod default_deny;
 pub(crate) mod duplicate;
 pub(crate) mod generation;
