@@ -3,9 +3,9 @@
 pub(crate) mod recover;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
-use quorate_base::datadir::{DataDirError, Reset};
+use quorate_base::datadir::DataDirError;
+use quorate_base::host::why_not_bound;
 use quorate_base::tls::TlsError;
 use quorate_dns::DnsError;
 use quorate_gossip::{GossipError, KeyError};
@@ -45,42 +45,9 @@ pub enum AgentError {
     /// A rule for enrolment, or what an earlier enrolment stored, cannot be used.
     #[error("{0}")]
     Enrolment(String),
-    /// This server is a cluster member, but its raft log is gone, so the server has forgotten its
-    /// votes and entries. If it started with its old raft id, it could vote twice in one term, and
-    /// acknowledged writes could be lost.
-    #[error(
-        "the data directory {} belongs to a member of a cluster, but its raft log is gone; \
-         restore it, or, to rejoin as a new server, {}",
-        dir.display(),
-        Reset::of(dir)
-    )]
-    LogLost {
-        /// The data directory.
-        dir: PathBuf,
-    },
-    /// An operator removed this server from its cluster; the text says when, and what to do.
+    /// A start could harm the cluster, or the agent cannot pick its address. The text has the remedy.
     #[error("{0}")]
-    Removed(String),
-    /// The server was offline for longer than `server_rejoin_age_max`. The message starts with
-    /// Consul's wording.
-    #[error(
-        "refusing to rejoin cluster because server has been offline for more than the configured \
-         server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the \
-         setting if the other servers were offline too, because {} may hold the only copy of the \
-         data; only if the others are running and healthy, {}, so that it rejoins as a new \
-         server; if it was not offline for that long, correct the clock, or remove \
-         last-seen.record from that directory if the clock was wrong earlier",
-        dir.display(),
-        Reset::of(dir)
-    )]
-    TooOld {
-        /// Hours since the server last ran.
-        hours: u64,
-        /// The value of `server_rejoin_age_max`.
-        max_hours: u64,
-        /// The data directory.
-        dir: PathBuf,
-    },
+    Refused(String),
     /// This server's cluster denies by default, and its configuration does not say what it should do.
     #[error(
         "this server's cluster denies by default, but its configuration does not set \
@@ -88,9 +55,6 @@ pub enum AgentError {
          or `secure_join` block that it had, or to open the cluster, set acl.default_policy = \"allow\" or acl.enabled = false"
     )]
     AclPolicyMissing,
-    /// No setting names the advertised address, and the agent cannot pick one.
-    #[error("{0}")]
-    Address(String),
     /// The gossip key is invalid.
     #[error("encrypt")]
     Key(#[from] KeyError),
@@ -103,48 +67,14 @@ pub enum AgentError {
     /// Recovering the cluster at startup failed.
     #[error(transparent)]
     Recover(#[from] recover::RecoverError),
-    /// The HTTP port cannot be opened.
-    #[error(
-        "listen on {addr} for the HTTP API; choose another address with -client or another port with -http-port"
-    )]
-    Http {
-        /// The configured address.
-        addr: SocketAddr,
-        /// The system's error.
-        source: std::io::Error,
-    },
-    /// The HTTPS port cannot be opened.
-    #[error(
-        "listen on {addr} for the API over HTTPS; choose another address with addresses.https or another \
-         port with -https-port"
-    )]
-    Https {
-        /// The address to listen on.
-        addr: SocketAddr,
-        /// The operating system's error.
-        source: std::io::Error,
-    },
-    /// A unix socket of the API cannot be opened.
-    #[error(
-        "listen on unix://{} for the API, an address set by addresses.http or addresses.https",
-        path.display()
-    )]
-    Socket {
-        /// The socket's path.
-        path: PathBuf,
-        /// The operating system's error, or an error that says why the path is already taken.
-        source: std::io::Error,
-    },
     /// The DNS ports cannot be opened.
     #[error(transparent)]
     Dns(#[from] DnsError),
-    /// The gossip port or the server port cannot be opened.
-    #[error("listen on {addr} for other agents, an address set by {setting}")]
+    /// Another port, or a unix socket, cannot be opened.
+    #[error("listen on {what}")]
     Listen {
-        /// The configured address.
-        addr: SocketAddr,
-        /// The flags that set the address.
-        setting: &'static str,
+        /// The address, its purpose, and the settings that choose it.
+        what: String,
         /// The system's error.
         source: std::io::Error,
     },
@@ -169,10 +99,25 @@ pub enum AgentError {
     /// The process cannot register its signal handlers.
     #[error("register signal handlers: {0}")]
     Signals(#[source] std::io::Error),
-    /// An earlier run of this server met a running server with the same node id; the text says what
-    /// to do.
-    #[error("node-id-conflict: {0}")]
-    Duplicate(String),
+}
+
+impl AgentError {
+    /// `purpose` follows the address in the message.
+    pub(crate) fn listen(addr: SocketAddr, purpose: &str, error: std::io::Error) -> Self {
+        Self::Listen {
+            what: format!("{addr} for {purpose}"),
+            source: why_not_bound(addr, error),
+        }
+    }
+
+    pub(crate) fn listen_for_api(addr: SocketAddr, is_tls: bool, error: std::io::Error) -> Self {
+        let purpose = if is_tls {
+            "the API over HTTPS; choose another address with addresses.https or another port with -https-port"
+        } else {
+            "the HTTP API; choose another address with -client or another port with -http-port"
+        };
+        Self::listen(addr, purpose, error)
+    }
 }
 
 #[cfg(test)]

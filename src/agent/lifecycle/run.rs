@@ -156,7 +156,7 @@ pub async fn pick_address(
         let why = match address::choose(&machine, &sources, &lookup, cards).await {
             Ok(choice) => break choice,
             Err(why) if machine.has_join_sources => why,
-            Err(why) => return Err(AgentError::Address(why)),
+            Err(why) => return Err(AgentError::Refused(why)),
         };
         let pause = backoff.next_pause().mul_f64(rand::random_range(0.5..1.0));
         if why != reported {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_autojoin::bootstrap::{Predecessors, Safety};
 use quorate_base::acl::DefaultPolicy;
-use quorate_base::datadir::DataDir;
+use quorate_base::datadir::{DataDir, Reset};
 use quorate_base::host::{Location, work_on};
 use quorate_base::types::{RaftId, ServerRole};
 use quorate_config::{AclConfig, BootstrapSafety, Config};
@@ -238,7 +238,8 @@ fn prepare(dir: &DataDir, starting: Starting, now_ms: u64) -> Result<RaftId, Age
     Ok(raft_id)
 }
 
-/// Fails if this server is a cluster member, but the files of its raft log are empty.
+/// Fails if this server is a cluster member, but the files of its raft log are empty. It has forgotten
+/// its votes then, and could vote twice in one term.
 ///
 /// An empty log does not always mean that data was lost. The server may have joined its cluster and
 /// then stopped before raft wrote anything. A marker on disk identifies that case, and the check
@@ -249,7 +250,12 @@ async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Resu
     }
     if ledger_store.ledger().cluster().is_some() && !ledger_store.has_empty_log_marker().await? {
         let dir = base.dir.path().map_or_default(PathBuf::from);
-        return Err(AgentError::LogLost { dir });
+        return Err(AgentError::Refused(format!(
+            "the data directory {} belongs to a member of a cluster, but its raft log is gone; \
+             restore it, or, to rejoin as a new server, {}",
+            dir.display(),
+            Reset::of(&dir)
+        )));
     }
     Ok(())
 }

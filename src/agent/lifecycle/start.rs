@@ -9,9 +9,7 @@ use quorate_api::Reader;
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::datadir::{DataDir, PeerAddress};
-use quorate_base::host::{
-    Clock, Host, Location, is_disk_full, leaving_from, why_not_bound, work_on,
-};
+use quorate_base::host::{Clock, Host, Location, is_disk_full, leaving_from, work_on};
 use quorate_base::log::warn;
 use quorate_base::tls::Tls;
 use quorate_base::types::{ClusterId, NodeId, NodeName, Warning, WarningCode, chain};
@@ -518,13 +516,10 @@ async fn open_dir(host: &dyn Host, config: &Config) -> Result<DataDir, AgentErro
 
 /// Checks that the gossip and server ports can be bound, before anything is written to disk.
 pub(crate) fn check_addresses(host: &dyn Host, config: &Config) -> Result<(), AgentError> {
-    let listen = |addr: SocketAddr, setting: &'static str| {
+    let listen = |addr: SocketAddr, setting: &str| {
+        let purpose = format!("other agents, an address set by {setting}");
         let bound = host.listen(addr).map(drop);
-        bound.map_err(|error| AgentError::Listen {
-            addr,
-            setting,
-            source: why_not_bound(addr, error),
-        })
+        bound.map_err(|error| AgentError::listen(addr, &purpose, error))
     };
     listen(config.gossip_bind(), "-bind and -serf-lan-port")?;
     if config.mode == Mode::Server {

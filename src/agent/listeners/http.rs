@@ -11,7 +11,7 @@ use nix::unistd::{Group, User};
 use quorate_api::warnings::Warnings;
 use quorate_api::{ApiCaller, Reader};
 use quorate_base::datadir::DataDir;
-use quorate_base::host::{ipv6_loopback_for, why_not_bound};
+use quorate_base::host::ipv6_loopback_for;
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Tls;
 use quorate_base::types::{Warning, WarningCode};
@@ -33,12 +33,13 @@ pub const ADMIN_SOCKET: &str = "admin.sock";
 /// A bound listener of the HTTP API.
 pub(crate) struct ApiListener {
     listener: Listener,
-    /// The address in the form that is logged.
-    shown: String,
     is_tls: bool,
-    /// The listener's address if it serves plain HTTP over TCP; `None` for TLS or a unix socket.
-    plain: Option<SocketAddr>,
-    socket: Option<SocketFile>,
+    place: Place,
+}
+
+enum Place {
+    Tcp(SocketAddr),
+    Socket(SocketFile),
 }
 
 /// The file of a unix socket; it is removed on drop.
@@ -55,54 +56,39 @@ impl Drop for SocketFile {
 pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>, AgentError> {
     let mut opened = Vec::new();
     for port in config.api_ports() {
-        let tcp = |listener: TcpListener, addr: SocketAddr| ApiListener {
-            listener: listener.into(),
-            shown: addr.to_string(),
-            is_tls: port.is_tls,
-            plain: (!port.is_tls).then_some(addr),
-            socket: None,
+        let is_tls = port.is_tls;
+        let mut add = |mut listener: Listener, place| {
+            if is_tls {
+                listener = listener.with_tls(tls.clone());
+            }
+            opened.push(ApiListener {
+                listener,
+                is_tls,
+                place,
+            });
         };
-        let mut loopback = None;
-        let one = match port.place {
+        match port.place {
             ApiPlace::Tcp(addr) => {
-                let listener = TcpListener::bind(addr).await;
-                let listener = listener.map_err(|error| {
-                    let source = why_not_bound(addr, error);
-                    if port.is_tls {
-                        AgentError::Https { addr, source }
-                    } else {
-                        AgentError::Http { addr, source }
-                    }
-                })?;
+                let bound = TcpListener::bind(addr).await;
+                let listener =
+                    bound.map_err(|error| AgentError::listen_for_api(addr, is_tls, error))?;
                 let addr = listener.local_addr().unwrap_or(addr);
-                if let Some(addr) = ipv6_loopback_for(addr) {
-                    loopback = TcpListener::bind(addr)
-                        .await
-                        .ok()
-                        .map(|listener| tcp(listener, addr));
+                add(listener.into(), Place::Tcp(addr));
+                if let Some(addr) = ipv6_loopback_for(addr)
+                    && let Ok(listener) = TcpListener::bind(addr).await
+                {
+                    add(listener.into(), Place::Tcp(addr));
                 }
-                tcp(listener, addr)
             }
             ApiPlace::Socket(path) => {
-                let listener = listen_at(&path, &config.unix_sockets).await;
-                let listener = listener.map_err(|source| AgentError::Socket {
-                    path: path.clone(),
-                    source,
-                })?;
-                ApiListener {
-                    listener: listener.into(),
-                    shown: path.display().to_string(),
-                    is_tls: port.is_tls,
-                    plain: None,
-                    socket: Some(SocketFile(path)),
-                }
+                let what = format!(
+                    "unix://{} for the API, an address set by addresses.http or addresses.https",
+                    path.display()
+                );
+                let bound = listen_at(&path, &config.unix_sockets).await;
+                let listener = bound.map_err(|source| AgentError::Listen { what, source })?;
+                add(listener.into(), Place::Socket(SocketFile(path)));
             }
-        };
-        for mut one in [Some(one), loopback].into_iter().flatten() {
-            if port.is_tls {
-                one.listener = one.listener.with_tls(tls.clone());
-            }
-            opened.push(one);
         }
     }
     Ok(opened)
@@ -127,10 +113,8 @@ pub(crate) fn open_admin_socket(dir: &DataDir) -> Option<ApiListener> {
     }
     Some(ApiListener {
         listener: Listener::for_administrators(listener.ok()?),
-        shown: path.display().to_string(),
         is_tls: false,
-        plain: None,
-        socket: Some(SocketFile(path)),
+        place: Place::Socket(SocketFile(path)),
     })
 }
 
@@ -210,21 +194,27 @@ pub(crate) fn serve(
     reader: Reader,
     tasks: &Tasks,
 ) -> (Api, Option<SocketAddr>) {
-    let first = opened.iter().find_map(|one| one.plain);
+    let first = opened.iter().find_map(|one| match one.place {
+        Place::Tcp(addr) if !one.is_tls => Some(addr),
+        _ => None,
+    });
     let node = AgentNode::new(Arc::clone(components), ApiCaller::default());
     tasks.spawn("statsd", statsd::run(node.clone()));
     let api = Api::new(Arc::new(node), reader);
     let users = runtime::for_users();
     let _spawns_there = users.enter();
     for one in opened {
-        let network = if one.socket.is_some() { "unix" } else { "tcp" };
+        let (network, address) = match &one.place {
+            Place::Tcp(addr) => ("tcp", addr.to_string()),
+            Place::Socket(SocketFile(path)) => ("unix", path.display().to_string()),
+        };
         let protocol = if one.is_tls { "https" } else { "http" };
-        info!(target: "agent", address = one.shown, network, protocol, "Starting server");
+        info!(target: "agent", address, network, protocol, "Starting server");
         let api = api.clone();
         let stopping = tasks.stopping();
         tasks.spawn_to_end("http", async move {
             api.serve(one.listener, stopping.cancelled_owned()).await;
-            drop(one.socket);
+            drop(one.place);
         });
     }
     let warnings = components.why.warnings.clone();

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use quorate_autojoin::why::loopback_warning;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Real;
-use quorate_base::host::{is_caused_by, why_not_bound};
+use quorate_base::host::is_caused_by;
 use quorate_base::types::chain;
 use quorate_config::{ApiPlace, Config};
 use quorate_directory::Directory;
@@ -127,12 +127,7 @@ async fn bind_ports(subject: &Subject) -> Result<(), AgentError> {
         if let ApiPlace::Tcp(addr) = port.place
             && let Err(error) = host.listen(addr)
         {
-            let source = why_not_bound(addr, error);
-            return Err(if port.is_tls {
-                AgentError::Https { addr, source }
-            } else {
-                AgentError::Http { addr, source }
-            });
+            return Err(AgentError::listen_for_api(addr, port.is_tls, error));
         }
     }
     dns::open(config).await?;

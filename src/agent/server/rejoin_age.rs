@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_base::datadir::DataDir;
+use quorate_base::datadir::{DataDir, Reset};
 use quorate_base::host::{CLOCK_TOLERANCE_MS, Clock, sleep_to_tick};
 use quorate_base::log::warn;
 use quorate_base::types::{RaftId, chain};
@@ -47,11 +47,19 @@ pub(crate) fn check(
     if Duration::from_millis(away) <= max || is_only_voter(dir, own) {
         return Ok(());
     }
-    Err(AgentError::TooOld {
-        hours: away / 3_600_000,
-        max_hours: max.as_secs() / 3_600,
-        dir: dir.path().map_or_default(PathBuf::from),
-    })
+    let (hours, max_hours) = (away / 3_600_000, max.as_secs() / 3_600);
+    let path = dir.path().map_or_default(PathBuf::from);
+    // The message begins with Consul's wording.
+    Err(AgentError::Refused(format!(
+        "refusing to rejoin cluster because server has been offline for more than the configured \
+         server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the \
+         setting if the other servers were offline too, because {} may hold the only copy of the \
+         data; only if the others are running and healthy, {}, so that it rejoins as a new \
+         server; if it was not offline for that long, correct the clock, or remove \
+         last-seen.record from that directory if the clock was wrong earlier",
+        path.display(),
+        Reset::of(&path)
+    )))
 }
 
 /// Tells the clock when this server last ran. Does blocking I/O.

@@ -40,11 +40,11 @@ impl Verdict {
 /// Fails if an operator has removed this server from its cluster. Does blocking I/O.
 ///
 /// # Errors
-/// `Removed`, or the record cannot be read.
+/// `Refused`, or the record cannot be read.
 pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
     let verdict: Option<Verdict> = dir.load(RECORD)?;
     match verdict.filter(|verdict| verdict.said.removal.raft_id == raft_id) {
-        Some(verdict) => Err(AgentError::Removed(verdict.message(dir))),
+        Some(verdict) => Err(AgentError::Refused(verdict.message(dir))),
         None => Ok(()),
     }
 }
@@ -53,10 +53,7 @@ pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
 /// would repeat the reason code.
 pub(crate) fn as_said(message: &str) -> Readiness {
     let line = message.strip_prefix("removed: ").unwrap_or(message);
-    Readiness {
-        line: line.to_owned(),
-        ..Readiness::plain(Reason::Removed)
-    }
+    Readiness::new(Reason::Removed, line)
 }
 
 #[cfg(test)]

@@ -62,7 +62,8 @@ impl Duplicate {
 pub(crate) fn check(dir: &DataDir, node_id: NodeId, raft_id: RaftId) -> Result<(), AgentError> {
     match dir.load::<Duplicate>(RECORD)? {
         Some(found) if found.node_id == node_id && found.raft_id == raft_id => {
-            Err(AgentError::Duplicate(found.advice(dir)))
+            let why = format!("node-id-conflict: {}", found.advice(dir));
+            Err(AgentError::Refused(why))
         }
         _ => Ok(()),
     }

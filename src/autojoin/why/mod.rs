@@ -52,7 +52,7 @@ impl Readiness {
         Self::new(reason, reason.prose())
     }
 
-    fn new(reason: Reason, line: impl Into<String>) -> Self {
+    pub fn new(reason: Reason, line: impl Into<String>) -> Self {
         Self {
             reason,
             line: line.into(),
