@@ -20,6 +20,7 @@ use tokio::time::Instant;
 pub(crate) struct Health {
     host: Arc<dyn Host>,
     started: Instant,
+    stability: Stability,
     report: Arc<watch::Sender<AutopilotReport>>,
 }
 
@@ -29,14 +30,15 @@ impl Health {
         Self {
             host,
             started: Instant::now(),
+            stability: Stability::default(),
             report,
         }
     }
 
     /// Records the health of all servers. Returns the servers that have been healthy for long
     /// enough to become voters.
-    pub(crate) fn observe(&self, view: &View, stability: &mut Stability) -> Vec<RaftId> {
-        let now = self.started.elapsed();
+    pub(crate) fn observe(&mut self, view: &View) -> Vec<RaftId> {
+        let (now, stability) = (self.started.elapsed(), &mut self.stability);
         stability.observe(now, &view.health());
         stability.stable(now, view.config.server_stabilization_time)
     }
@@ -47,12 +49,11 @@ impl Health {
         view: &View,
         status: &Status,
         members: &[Member],
-        stability: &Stability,
         stopping: &BTreeSet<RaftId>,
     ) {
         let mut health = view.health();
         let elapsed = self.started.elapsed();
-        let ago = |id| elapsed.saturating_sub(stability.since(id).unwrap_or(elapsed));
+        let ago = |id| elapsed.saturating_sub(self.stability.since(id).unwrap_or(elapsed));
         let now_ms = self.host.now_ms();
         let server = |entry: &ServerHealth| {
             let peer = status.peer(entry.raft_id)?;
@@ -69,11 +70,6 @@ impl Health {
             servers,
             failure_tolerance: tolerance,
         });
-    }
-
-    /// Clears the server health report. Call this when this server loses leadership.
-    pub(crate) fn forget(&self) {
-        self.report.send_replace(AutopilotReport::default());
     }
 }
 
@@ -153,11 +149,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn server_is_stable_after_stabilisation_time() {
-        let health = Health::new(Arc::new(Real), Arc::default());
-        let (view, mut stability) = (view(), Stability::default());
+        let (mut health, view) = (Health::new(Arc::new(Real), Arc::default()), view());
         let time = view.config.server_stabilization_time;
         let learner = RaftId::new(2);
-        let mut is_stable = || health.observe(&view, &mut stability).contains(&learner);
+        let mut is_stable = || health.observe(&view).contains(&learner);
         assert!(!is_stable());
         tokio::time::advance(time.saturating_sub(Duration::from_millis(1))).await;
         assert!(!is_stable());

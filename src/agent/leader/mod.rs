@@ -15,14 +15,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_autojoin::autopilot::{Cause, Duty, Handover, Server, Stability, View};
-use quorate_autojoin::peers::{Probe, Question};
+use quorate_autojoin::autopilot::{Cause, Duty, Handover, Server, View};
 use quorate_base::host::sleep_to_tick;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{
     AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId, WarningCode,
 };
-use quorate_gossip::members::{expected, holder};
+use quorate_gossip::Gossip;
+use quorate_gossip::members::{alive, expected, holder};
+use quorate_http::AutopilotReport;
 use quorate_raft::view::until;
 use quorate_raft::{MembershipError, Peer, Raft, Status};
 use quorate_server::protocol::cluster_version::Versions;
@@ -58,16 +59,16 @@ const WITHOUT_GOSSIP_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct Reconciler {
     components: Arc<Components>,
+    gossip: Gossip,
     raft: Raft,
     local: Local,
     admission: Arc<ServerAdmission>,
-    health: Health,
 }
 
 impl Reconciler {
     pub(crate) fn new(components: Arc<Components>, server: &ServerComponents) -> Self {
         Self {
-            health: Health::new(Arc::clone(&components.host), server.local.report()),
+            gossip: components.gossip.clone(),
             raft: server.raft.clone(),
             local: server.local.clone(),
             admission: Arc::clone(&server.admission),
@@ -81,18 +82,18 @@ impl Reconciler {
         while until(&mut view, |view| view.is_leader).await {
             info!(target: "agent.server", "cluster leadership acquired");
             self.lead().await;
-            self.health.forget();
+            self.local.report().send_replace(AutopilotReport::default());
             self.components.warn(WarningCode::ClientsOnConsul, None);
             info!(target: "agent.server", "cluster leadership lost");
         }
     }
 
     async fn lead(&self) {
-        let mut stability = Stability::default();
+        let mut health = Health::new(Arc::clone(&self.components.host), self.local.report());
         let mut catalog = Catalog::default();
         let mut unreported = Unreported::new(&self.raft.state());
-        let mut checks = Checks::new(self.raft.clone(), self.components.gossip.clone());
-        let mut members = self.components.gossip.watch_roster();
+        let mut checks = Checks::new(self.raft.clone(), self.gossip.clone());
+        let mut members = self.gossip.watch_roster();
         let mut view = self.components.raft_view.clone();
         let (mut is_start, mut had_gossip) = (true, Instant::now());
         loop {
@@ -111,7 +112,7 @@ impl Reconciler {
             let may_go_on = !is_start || self.raft.state().autopilot().entry().is_some();
             if let Some(cluster) = cluster.filter(|_| may_go_on) {
                 self.raise_version().await;
-                self.reconcile(cluster, &mut stability, &mut checks).await;
+                self.reconcile(cluster, &mut health, &mut checks).await;
                 self.prune_replaced_servers();
                 self.mark_removed_servers_left(&mut checks);
                 self.sweep(&mut catalog, &mut unreported, &mut checks).await;
@@ -127,7 +128,7 @@ impl Reconciler {
 
     /// Brings the catalog in line with the member list, and with the agents' reports.
     async fn sweep(&self, catalog: &mut Catalog, unreported: &mut Unreported, checks: &mut Checks) {
-        let (raft, gossip) = (&self.raft, &self.components.gossip);
+        let (raft, gossip) = (&self.raft, &self.gossip);
         let is_gone = |node| checks.is_gone(node);
         catalog
             .sweep(raft, gossip, self.admission.verdict(), is_gone)
@@ -169,7 +170,7 @@ impl Reconciler {
     /// answer over raft. Such a leader notices neither new members nor failed ones.
     async fn yield_without_gossip(&self, had_gossip: &mut Instant) {
         let status = self.raft.status();
-        let mut failed = answering_voters(&status, &self.components.gossip.servers());
+        let mut failed = answering_voters(&status, &self.gossip.servers());
         failed.retain(|it| it.status == MemberStatus::Failed);
         if failed.len() * 2 <= status.voters().count() {
             *had_gossip = Instant::now();
@@ -184,8 +185,7 @@ impl Reconciler {
     /// Records a higher cluster version once all servers run it. The same task adds servers, so no
     /// older one can be added in between.
     async fn raise_version(&self) {
-        let Some(version) = Versions::observe(&self.raft, &self.components.gossip).to_record()
-        else {
+        let Some(version) = Versions::observe(&self.raft, &self.gossip).to_record() else {
             return;
         };
         match self.raft.write(Command::RaiseVersion(version)).await {
@@ -214,19 +214,16 @@ impl Reconciler {
     }
 
     /// Applies every raft configuration change that autopilot currently calls for.
-    async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability, checks: &mut Checks) {
+    async fn reconcile(&self, cluster: ClusterId, health: &mut Health, checks: &mut Checks) {
         let _timing = quorate_base::telemetry::series::LEADER_RECONCILE.time();
         let _waiting_servers = self.local.stopping_servers.begin_round();
         let config = self.config().await;
         // Each iteration changes one peer. Two iterations per server or peer (add, then promote) cover all
         // pending changes.
-        for _ in 0..=(self.components.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
-            let mut stopping = self
-                .local
-                .stopping_servers
-                .ids(&self.components.gossip.servers());
+        for _ in 0..=(self.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
+            let mut stopping = self.local.stopping_servers.ids(&self.gossip.servers());
             stopping.extend(draining_servers(&self.raft));
-            let Some(mut view) = self.view(cluster, &config, stability, &stopping) else {
+            let Some(mut view) = self.view(cluster, &config, health, &stopping) else {
                 return;
             };
             let zones = zones(&self.raft, &config.redundancy_zone_tag);
@@ -268,7 +265,7 @@ impl Reconciler {
     /// The update for a server that has kept its raft data under a new node id. Raft's entry would
     /// otherwise go on pointing to the failed member with the old id.
     fn new_node_id(&self, view: &View) -> Option<Duty> {
-        let (status, members) = (self.raft.status(), self.components.gossip.servers());
+        let (status, members) = (self.raft.status(), self.gossip.servers());
         status.peers.iter().find_map(|entry| {
             let member = holder(&members, entry.id, Some(&entry.peer.name))?;
             let node_id = member.says.node_id;
@@ -302,39 +299,29 @@ impl Reconciler {
         let Duty::Remove { raft_id, cause } = duty else {
             return None;
         };
-        let members = self.components.gossip.servers();
+        let members = self.gossip.servers();
         let listed = holder(&members, *raft_id, self.name_of(*raft_id).as_deref());
         let node = match listed {
             Some(member) => member.says.node_id,
             None => self.raft.status().peer(*raft_id)?.peer.node_id,
         };
         // A node that is back with another raft id would pass the check for its lost disk.
-        let is_back = self
-            .components
-            .gossip
-            .roster()
-            .get(node)
-            .map(|it| it.status)
-            == Some(MemberStatus::Alive);
-        (*cause != Cause::Removed && !is_back).then_some(node)
+        let status = self.gossip.roster().get(node).map(|member| member.status);
+        (*cause != Cause::Removed && status != Some(MemberStatus::Alive)).then_some(node)
     }
 
     /// Removes a server from the member lists once a live member has its name, and raft no longer
     /// needs its entry.
     fn prune_replaced_servers(&self) {
         let status = self.raft.status();
-        for old in servers(&self.components.gossip.servers()) {
-            let is_successor = |it: &Member| it.status == MemberStatus::Alive;
+        for old in servers(&self.gossip.servers()) {
             if matches!(old.status, MemberStatus::Failed | MemberStatus::Left)
                 && (status.peer(old.raft_id)).is_none_or(|it| it.peer.node_id != old.node_id)
-                && self
-                    .components
-                    .gossip
-                    .named(old.name.as_str())
-                    .iter()
-                    .any(is_successor)
+                && alive(&self.gossip.named(old.name.as_str()))
+                    .next()
+                    .is_some()
             {
-                self.components.gossip.prune(old.node_id);
+                self.gossip.prune(old.node_id);
             }
         }
     }
@@ -347,12 +334,12 @@ impl Reconciler {
             return;
         }
         let status = self.raft.status();
-        for server in servers(&self.components.gossip.servers()) {
+        for server in servers(&self.gossip.servers()) {
             if server.status == MemberStatus::Failed
                 && status.peer(server.raft_id).is_none()
                 && checks.is_gone(server.node_id)
             {
-                self.components.gossip.mark_left(server.node_id);
+                self.gossip.mark_left(server.node_id);
             }
         }
     }
@@ -361,7 +348,7 @@ impl Reconciler {
         &self,
         cluster: ClusterId,
         config: &AutopilotConfig,
-        stability: &mut Stability,
+        health: &mut Health,
         stopping: &BTreeSet<RaftId>,
     ) -> Option<View> {
         let status = self.raft.status();
@@ -388,9 +375,8 @@ impl Reconciler {
                 peer.matched = 0;
             }
         }
-        view.stable = self.health.observe(&view, stability);
-        self.health
-            .publish(&view, &status, &members, stability, stopping);
+        view.stable = health.observe(&view);
+        health.publish(&view, &status, &members, stopping);
         view.disregard(stopping);
         Some(view)
     }
@@ -399,7 +385,7 @@ impl Reconciler {
     /// handshake or is not admitted, is left out unless it is already a raft peer. A peer that was pruned from the
     /// member list counts as one that has left.
     fn eligible_servers(&self, status: &Status) -> Vec<Member> {
-        let required = Versions::observe(&self.raft, &self.components.gossip).required();
+        let required = Versions::observe(&self.raft, &self.gossip).required();
         let admits = self.admission.verdict();
         let is_eligible = |member: &&Member| {
             let Some(role) = member.says.server() else {
@@ -413,8 +399,8 @@ impl Reconciler {
             status.peer(role.raft_id).is_some()
                 || (upgrade::announced(&member.says) >= required && !fails_tls && admits(member))
         };
-        let (listed, peers) = (self.components.gossip.servers(), status.peers.iter());
-        let pruned = peers.filter_map(|entry| self.components.gossip.pruned(entry.peer.node_id));
+        let (listed, peers) = (self.gossip.servers(), status.peers.iter());
+        let pruned = peers.filter_map(|entry| self.gossip.pruned(entry.peer.node_id));
         listed
             .iter()
             .filter(is_eligible)
@@ -439,12 +425,9 @@ impl Reconciler {
         if !self.components.tls.dials_tls() {
             return true;
         }
-        let (to, addr, question) = (server.raft_id, server.addr, Question::Reason);
-        self.components
-            .peers
-            .probe(vec![Probe { to, addr, question }])
-            .await;
-        !self.fails_tls(to)
+        let peers = &self.components.peers;
+        peers.ask_reason(server.raft_id, server.addr).await;
+        !self.fails_tls(server.raft_id)
     }
 
     async fn perform(&self, duty: &Duty) -> Result<(), MembershipError> {

@@ -115,10 +115,15 @@ impl Peers {
     /// Whether a server answers now, and is neither stopping nor leaving. Gossip tells that too late,
     /// and not at all to an agent that has left.
     pub(crate) async fn stays(&self, to: RaftId, addr: SocketAddr) -> bool {
+        let reason = self.ask_reason(to, addr).await;
+        !matches!(reason, None | Some(Reason::Leaving | Reason::Removed))
+    }
+
+    /// Probes a server, and returns its reason code if it has answered.
+    pub(crate) async fn ask_reason(&self, to: RaftId, addr: SocketAddr) -> Option<Reason> {
         let question = Question::Reason;
         self.probe(vec![Probe { to, addr, question }]).await;
-        let said = self.table(|table, _| table.reason(to));
-        said.is_ok_and(|said| !matches!(said.reason, Reason::Leaving | Reason::Removed))
+        Some(self.table(|table, _| table.reason(to)).ok()?.reason)
     }
 
     /// Returns whether server `to` has responded since the time `since`, probing it if necessary. A
@@ -129,10 +134,9 @@ impl Peers {
         if last_silent.is_some_and(|(server, at)| server == to && at >= since) {
             return has_answered();
         }
-        let question = Question::Reason;
         for _ in 0..2 {
             if !has_answered() {
-                self.probe(vec![Probe { to, addr, question }]).await;
+                self.ask_reason(to, addr).await;
             }
         }
         let answered = has_answered();

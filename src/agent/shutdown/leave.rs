@@ -14,7 +14,6 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::ApiCaller;
 use quorate_autojoin::autopilot::{Outlook, Server, breaks_quorum};
-use quorate_autojoin::peers::{Probe, Question};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
@@ -273,11 +272,9 @@ impl Components {
         loop {
             let others = self.others(raft, &lock(leaving));
             let asked = others.iter().map(|server| async move {
-                let (to, addr, question) = (server.raft_id, server.addr, Question::Reason);
-                self.peers.probe(vec![Probe { to, addr, question }]).await;
-                let said = self.peers.table(|table, _| table.reason(to));
-                if said.is_ok_and(|said| said.reason == Reason::Leaving) {
-                    lock(leaving).insert(to);
+                let reason = self.peers.ask_reason(server.raft_id, server.addr).await;
+                if reason == Some(Reason::Leaving) {
+                    lock(leaving).insert(server.raft_id);
                 }
             });
             join_all(asked).await;
