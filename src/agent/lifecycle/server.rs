@@ -122,7 +122,6 @@ impl Server {
             gossip: gossip.clone(),
             pool: base.pool.clone(),
             peers: Arc::clone(&network.peers),
-            raft_view: raft.view(),
             membership: Arc::clone(&base.membership),
             evidence,
             host: Arc::clone(&base.host),

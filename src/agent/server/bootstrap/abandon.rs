@@ -45,32 +45,22 @@ impl BootstrapDriver {
     /// If `decision` is `Decision::Ask`, this server is about to query the other servers and has no
     /// new verdict yet. The proposal then counts as stuck if the last published status said so.
     fn check_blocked(&self, ledger: &Ledger, decision: &Decision) -> Result<(), NodeError> {
-        match ledger.seat() {
-            LedgerState::Member(cluster) => {
-                return Err(refusal(&format!(
-                    "cluster {cluster} exists, and this server is a member of it"
-                )));
+        let status = self.said();
+        let why: &str = match (ledger.seat(), decision) {
+            (LedgerState::Member(cluster), _) => {
+                &format!("cluster {cluster} exists, and this server is a member of it")
             }
-            LedgerState::Blank => {
-                return Err(refusal("no bootstrap is in progress on this server"));
-            }
-            LedgerState::Wiping(_) => return Err(refusal("the bootstrap was already aborted")),
-            LedgerState::Preparing(_) | LedgerState::Promised { .. } | LedgerState::Founding(_) => {
-            }
-        }
-        if self.raft_state() == Raft::Committed {
-            return Err(refusal("the new cluster already exists"));
-        }
-        let said = self.said();
-        let was_blocked = said.reason == Reason::FoundingBlocked;
-        match decision {
-            Decision::Wait(Waiting::Blocked { .. }) => Ok(()),
-            Decision::Ask(_) if was_blocked => Ok(()),
-            _ => Err(refusal(&format!(
+            (LedgerState::Blank, _) => "no bootstrap is in progress on this server",
+            (LedgerState::Wiping(_), _) => "the bootstrap was already aborted",
+            _ if self.raft_state() == Raft::Committed => "the new cluster already exists",
+            (_, Decision::Wait(Waiting::Blocked { .. })) => return Ok(()),
+            (_, Decision::Ask(_)) if status.reason == Reason::FoundingBlocked => return Ok(()),
+            _ => &format!(
                 "the bootstrap is not blocked; {}: {}",
-                said.reason, said.line
-            ))),
-        }
+                status.reason, status.line
+            ),
+        };
+        Err(refusal(why))
     }
 }
 

@@ -27,7 +27,7 @@ impl BootstrapDriver {
         let is_known = |own: SenderCluster| {
             own.cluster == sender.cluster && (own.has_committed || !sender.has_committed)
         };
-        if self.sender.borrow().is_some_and(is_known) {
+        if self.published.sender.borrow().is_some_and(is_known) {
             return Ok(());
         }
         self.deps
@@ -42,19 +42,12 @@ impl BootstrapDriver {
             );
         }
         let has_no_cluster = *ledger_store.ledger().seat() == LedgerState::Blank;
-        if has_no_cluster && let Some(why) = self.obstacle() {
-            return Err(why);
-        }
-        if has_no_cluster
-            && !self
-                .view(&ledger_store)
-                .clusters()
-                .contains_key(&sender.cluster)
-        {
-            return Err(format!(
-                "no member of cluster {} is known here",
-                sender.cluster
-            ));
+        if has_no_cluster {
+            self.obstacle().map_or(Ok(()), Err)?;
+            let (cluster, known) = (sender.cluster, self.view(&ledger_store).clusters());
+            if !known.contains_key(&cluster) {
+                return Err(format!("no member of cluster {cluster} is known here"));
+            }
         }
         let own = self.settings.server.raft_id;
         match bootstrap::admit(ledger_store.ledger(), own, self.raft_state(), sender) {
@@ -69,8 +62,8 @@ impl BootstrapDriver {
 
     /// Whether a recovery keeps this member out of raft.
     pub(crate) fn is_held(&self) -> bool {
-        let is_member = self.written.borrow().cluster().is_some();
-        is_member && self.sender.borrow().is_none()
+        let is_member = self.published.ledger.borrow().cluster().is_some();
+        is_member && self.published.sender.borrow().is_none()
     }
 
     pub(crate) async fn lock_ledger(&self) -> MutexGuard<'_, LedgerStore> {

@@ -6,7 +6,6 @@ use quorate_autojoin::bootstrap::{self, Server};
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::Host;
 use quorate_gossip::Gossip;
-use quorate_raft::view::RaftView;
 use quorate_raft::{Raft, RaftError};
 use quorate_server::rpc::Pool;
 use quorate_server::serve::backups::Stores;
@@ -50,7 +49,6 @@ pub(crate) struct Dependencies {
     pub(crate) pool: Pool,
     pub(crate) peers: Arc<Peers>,
     pub(crate) admission: Arc<ServerAdmission>,
-    pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) membership: Arc<Membership>,
     pub(crate) evidence: watch::Receiver<Evidence>,
     pub(crate) gate: watch::Receiver<super::Gate>,

@@ -30,14 +30,21 @@ pub(crate) struct LedgerStore {
     /// The time at which this server proposed or accepted the current bootstrap attempt. After a
     /// restart, this is the start time of the process.
     bound_since: Instant,
-    sender: watch::Sender<Option<SenderCluster>>,
-    /// A copy of `ledger` that can be read during a write.
-    written: watch::Sender<Ledger>,
-    failure: watch::Sender<WriteFailure>,
+    pub(super) published: Published,
 }
 
-/// The error of the last write and its time; `None` if that write succeeded.
-pub(super) type WriteFailure = Option<(String, Instant)>;
+/// What can be read during a write of the ledger. Clones share it.
+#[derive(Debug, Clone)]
+pub(super) struct Published {
+    /// The ledger, as of the last completed write.
+    pub(super) ledger: watch::Sender<Ledger>,
+    /// See [`LedgerStore::sender`].
+    pub(super) sender: watch::Sender<Option<SenderCluster>>,
+    /// The error of the last write and its time; `None` if that write succeeded.
+    pub(super) failure: watch::Sender<Option<(String, Instant)>>,
+    /// How long the writes to the data directory take.
+    pub(super) sync_times: SyncTimes,
+}
 
 impl LedgerStore {
     /// Loads the bootstrap state from disk. If this server stopped while it was collecting support
@@ -52,15 +59,18 @@ impl LedgerStore {
         if held.is_some() && !is_held {
             dir.work(|dir| dir.remove(HELD)).await?;
         }
-        let sender = watch::Sender::new(sender(&ledger).filter(|_| !is_held));
+        let published = Published {
+            ledger: watch::Sender::new(ledger.clone()),
+            sender: watch::Sender::new(sender(&ledger).filter(|_| !is_held)),
+            failure: watch::Sender::new(None),
+            sync_times: dir.sync_times().clone(),
+        };
         let mut ledger_store = Self {
             dir,
-            written: watch::Sender::new(ledger.clone()),
             ledger,
             is_held,
             bound_since: Instant::now(),
-            sender,
-            failure: watch::Sender::new(None),
+            published,
         };
         if let Some(next) = ledger_store.ledger.restarted() {
             ledger_store.write(next).await?;
@@ -72,20 +82,10 @@ impl LedgerStore {
         &self.ledger
     }
 
-    /// Subscribes to the ledger, as of the last completed write.
-    pub(super) fn written(&self) -> watch::Receiver<Ledger> {
-        self.written.subscribe()
-    }
-
-    /// How long the writes to the data directory take.
-    pub(super) fn sync_times(&self) -> SyncTimes {
-        self.dir.sync_times().clone()
-    }
-
     /// Subscribes to the id of the cluster with which this server exchanges raft messages. The
     /// value also says whether that cluster has committed an entry.
     pub(crate) fn sender(&self) -> watch::Receiver<Option<SenderCluster>> {
-        self.sender.subscribe()
+        self.published.sender.subscribe()
     }
 
     /// Whether an aborted bootstrap attempt left raft state behind. That state must be deleted
@@ -109,11 +109,6 @@ impl LedgerStore {
         self.store(EMPTY_LOG_MARKER, ()).await
     }
 
-    /// Subscribes to the outcome of the last write.
-    pub(super) fn failure(&self) -> watch::Receiver<WriteFailure> {
-        self.failure.subscribe()
-    }
-
     async fn store(
         &self,
         name: &'static str,
@@ -121,8 +116,8 @@ impl LedgerStore {
     ) -> Result<(), DataDirError> {
         let stored = self.dir.work(move |dir| dir.store(name, &value)).await;
         let error = stored.as_ref().err();
-        self.failure
-            .send_replace(error.map(|error| (chain(error), Instant::now())));
+        let failure = error.map(|error| (chain(error), Instant::now()));
+        self.published.failure.send_replace(failure);
         stored
     }
 
@@ -132,11 +127,8 @@ impl LedgerStore {
     /// # Errors
     /// If the record is damaged or cannot be read.
     pub(crate) async fn has_empty_log_marker(&self) -> Result<bool, DataDirError> {
-        let noted = self
-            .dir
-            .work(|dir| dir.load::<()>(EMPTY_LOG_MARKER))
-            .await?;
-        Ok(noted.is_some())
+        let marker = self.dir.work(|dir| dir.load::<()>(EMPTY_LOG_MARKER));
+        Ok(marker.await?.is_some())
     }
 
     /// Removes the marker file that says an empty raft log is expected. Call this once raft has
@@ -157,7 +149,7 @@ impl LedgerStore {
         if next.bound() != self.ledger.bound() {
             self.bound_since = Instant::now();
         }
-        self.written.send_replace(next.clone());
+        self.published.ledger.send_replace(next.clone());
         self.ledger = next;
         self.publish_sender();
         Ok(())
@@ -176,7 +168,7 @@ impl LedgerStore {
 
     fn publish_sender(&self) {
         let sender = sender(&self.ledger).filter(|_| !self.is_held);
-        self.sender.send_replace(sender);
+        self.published.sender.send_replace(sender);
     }
 }
 

@@ -41,28 +41,21 @@ pub(super) fn aborted(why: &Aborted) -> Readiness {
 
 /// Like [`aborted`], for any cause.
 pub(super) fn repeated(reason: Reason, why: &dyn std::fmt::Display) -> Readiness {
-    Readiness {
-        reason,
-        line: format!("the last bootstrap attempt was aborted, and will be repeated: {why}"),
-        missing: Vec::new(),
-    }
+    let line = format!("the last bootstrap attempt was aborted, and will be repeated: {why}");
+    Readiness::new(reason, line)
 }
 
 /// Builds the status message of a proposer whose gate is closed.
 pub(super) fn looking_for_backup() -> Readiness {
-    Readiness {
-        line: "looking for a backup to restore".to_owned(),
-        ..Readiness::plain(Reason::FoundingInProgress)
-    }
+    Readiness::new(
+        Reason::FoundingInProgress,
+        "looking for a backup to restore",
+    )
 }
 
 /// Builds the status message saying that this server belongs to `cluster`.
 pub(super) fn formed(cluster: ClusterId) -> Readiness {
-    Readiness {
-        reason: Reason::Formed,
-        line: format!("in cluster {cluster}"),
-        missing: Vec::new(),
-    }
+    Readiness::new(Reason::Formed, format!("in cluster {cluster}"))
 }
 
 /// Builds the status message for a server that is waiting to be added to an existing cluster.
@@ -101,26 +94,20 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Readiness {
 
 /// Builds the status message for a cluster that has enough live voters but no leader.
 pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Readiness {
-    Readiness {
-        reason: Reason::NoLeader,
-        line: format!(
-            "in cluster {cluster}, which has had no leader for at least {} s; its voters are \
+    let line = format!(
+        "in cluster {cluster}, which has had no leader for at least {} s; its voters are \
              alive, so check whether they can reach each other's server ports",
-            since.as_secs()
-        ),
-        missing: Vec::new(),
-    }
+        since.as_secs()
+    );
+    Readiness::new(Reason::NoLeader, line)
 }
 
 /// Builds the status message for a cluster whose remaining voters are too few to elect a leader.
 pub(super) fn quorum_lost(lost: &QuorumLost) -> Readiness {
+    let names = lost.missing.iter().map(|voter| voter.name.clone());
     Readiness {
         reason: Reason::QuorumLost,
         line: lost.to_string(),
-        missing: lost
-            .missing
-            .iter()
-            .map(|voter| voter.name.clone())
-            .collect(),
+        missing: names.collect(),
     }
 }

@@ -23,11 +23,10 @@ use std::time::Duration;
 use quorate_autojoin::bootstrap::machines::Claims;
 use quorate_autojoin::bootstrap::{
     self, Answer, Change, Decision, Ledger, LedgerState, Message, Proposal, Question, Says,
-    SenderCluster,
 };
 use quorate_autojoin::peers::{self, Probe};
 use quorate_autojoin::why::{self, Readiness};
-use quorate_base::host::{SyncTimes, propagate_panic};
+use quorate_base::host::propagate_panic;
 use quorate_base::log::{debug, info, warn};
 use quorate_base::types::{ClusterId, NodeId, Reason, chain};
 use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
@@ -59,10 +58,7 @@ pub(crate) struct BootstrapDriver {
     settings: BootstrapSettings,
     deps: Dependencies,
     ledger_store: Arc<Mutex<LedgerStore>>,
-    written: watch::Receiver<Ledger>,
-    sync_times: SyncTimes,
-    sender: watch::Receiver<Option<SenderCluster>>,
-    write_failure: watch::Receiver<ledger::WriteFailure>,
+    published: ledger::Published,
     fates: std::sync::Mutex<ProposalStatuses>,
     claims: std::sync::Mutex<Claims>,
     /// Whether the first round of join attempts has finished or timed out.
@@ -83,10 +79,7 @@ impl BootstrapDriver {
         Self {
             settings,
             deps,
-            sender: ledger_store.sender(),
-            write_failure: ledger_store.failure(),
-            written: ledger_store.written(),
-            sync_times: ledger_store.sync_times(),
+            published: ledger_store.published.clone(),
             ledger_store: Arc::new(Mutex::new(ledger_store)),
             fates: std::sync::Mutex::default(),
             claims: std::sync::Mutex::default(),
@@ -123,7 +116,7 @@ impl BootstrapDriver {
         if !matches!(message, Message::Prepare(_) | Message::Over(_)) {
             // Do not wait for a write in progress, or a slow disk would look like a lost server.
             // Nobody has been told of that write yet, so this is like a response that was delayed.
-            let ledger = self.written.borrow().clone();
+            let ledger = self.published.ledger.borrow().clone();
             let step = bootstrap::answer(&self.view_of(ledger, Duration::ZERO), message);
             if step.write.is_none() {
                 return Ok(step.answer);
@@ -170,13 +163,8 @@ impl BootstrapDriver {
     /// From then on, an empty log at startup means that data was lost.
     async fn clear_marker_on_first_write(&self) {
         self.deps.raft.has_spoken().await;
-        if let Err(error) = self
-            .ledger_store
-            .lock()
-            .await
-            .remove_empty_log_marker()
-            .await
-        {
+        let ledger_store = self.ledger_store.lock().await;
+        if let Err(error) = ledger_store.remove_empty_log_marker().await {
             warn!(target: "agent.server", error = %chain(&error),
                 "cannot remove the marker of an empty raft log, will retry at the next start");
         }
@@ -193,31 +181,24 @@ impl BootstrapDriver {
                 self.publish_progress(&view, &decision);
                 decision
             };
-            let serving = match decision {
-                Decision::Serve(cluster) => Some(cluster),
-                _ => None,
-            };
             match self.perform(decision, &mut failures, &mut events).await {
-                Ok(()) => {
-                    if let Some(cluster) = serving {
-                        return self.watch_quorum(cluster).await;
-                    }
-                }
+                Ok(Some(cluster)) => return self.watch_quorum(cluster).await,
+                Ok(None) => {}
                 Err(error) => {
-                    warn!(target: "agent.server", error = %chain(&error),
-                        "cannot carry out the bootstrap step, will retry");
+                    warn!(target: "agent.server", error = %chain(&error), "cannot carry out the bootstrap step, will retry");
                     tokio::time::sleep(ERROR_PAUSE).await;
                 }
             }
         }
     }
 
+    /// Returns the cluster once this server is a member.
     async fn perform(
         &self,
         decision: Decision,
         failures: &mut round::Failures,
         events: &mut Events,
-    ) -> Result<(), BootstrapError> {
+    ) -> Result<Option<ClusterId>, BootstrapError> {
         match decision {
             Decision::Write { ledger, change } => self.record(ledger, change).await?,
             Decision::Initialize(proposal) => self.initialize(&proposal).await?,
@@ -244,13 +225,14 @@ impl BootstrapDriver {
                 // between writing the bootstrap state and writing that file.
                 self.deps.membership.enter(cluster).await?;
                 self.publish_status(messages::formed(cluster));
+                return Ok(Some(cluster));
             }
             Decision::Wait(waiting) => {
                 let said = messages::waiting(&waiting, &self.awaited_machines());
                 self.wait(said, events).await;
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Writes the new bootstrap state `ledger` to disk, unless it is already outdated.
@@ -331,11 +313,7 @@ impl BootstrapDriver {
         let (mut probes, mut asked) = (Vec::new(), Vec::new());
         for Question { to, about } in questions {
             match about {
-                None => probes.push(Probe {
-                    to: to.raft_id,
-                    addr: to.rpc_addr,
-                    question: peers::Question::Standing,
-                }),
+                None => probes.push(probe_for_standing(&to)),
                 Some(proposal) => asked.push(async move {
                     let message = Message::AskAbout(proposal);
                     let answer = round::send(&self.deps.pool, &to, message, ASK_DEADLINE).await;
@@ -360,12 +338,9 @@ impl BootstrapDriver {
         let silent = view
             .alive()
             .filter(|peer| peer.contact == bootstrap::Contact::Silent);
-        let probe = |peer: &bootstrap::Peer| Probe {
-            to: peer.server.raft_id,
-            addr: peer.server.rpc_addr,
-            question: peers::Question::Standing,
-        };
-        silent.map(probe).collect()
+        silent
+            .map(|peer| probe_for_standing(&peer.server))
+            .collect()
     }
 
     /// Publishes how many servers the bootstrap needs and which are present. Does nothing for
@@ -424,6 +399,14 @@ impl BootstrapDriver {
             let nodes = round::listed(proposal);
             info!(target: "agent.server", proposer = %from, "Attempting bootstrap with nodes: {nodes}");
         }
+    }
+}
+
+const fn probe_for_standing(server: &bootstrap::Server) -> Probe {
+    Probe {
+        to: server.raft_id,
+        addr: server.rpc_addr,
+        question: peers::Question::Standing,
     }
 }
 

@@ -23,49 +23,29 @@ pub(super) fn describe(view: &View, decision: &Decision) -> Option<BootstrapProg
         .collect();
     here.push(own.clone());
     here.sort();
-    let progress = BootstrapProgress {
+    let mut progress = BootstrapProgress {
         expect,
         here,
         ..BootstrapProgress::default()
     };
     match decision {
-        Decision::Serve(_) | Decision::Join(_) => None,
-        Decision::Propose(_) => Some(BootstrapProgress {
-            proposer: Some(own),
-            ..progress
-        }),
-        Decision::Wait(waiting) => Some(with_wait(progress, waiting)),
-        Decision::Write { .. } | Decision::Wipe(_) | Decision::Initialize(_) | Decision::Ask(_) => {
-            Some(progress)
+        Decision::Serve(_) | Decision::Join(_) => return None,
+        Decision::Propose(_) => progress.proposer = Some(own),
+        Decision::Wait(waiting @ Waiting::UnknownPeers { .. }) => {
+            progress.silent = waiting.missing();
         }
+        Decision::Wait(waiting @ Waiting::Blocked { cluster, .. }) => {
+            progress.silent = waiting.missing();
+            progress.cluster = Some(cluster.to_string());
+        }
+        Decision::Wait(Waiting::StandBy { proposer }) => {
+            progress.proposer = Some(proposer.to_string());
+        }
+        Decision::Wait(Waiting::InProgress { cluster, proposer }) => {
+            progress.cluster = Some(cluster.to_string());
+            progress.proposer = proposer.as_ref().map(ToString::to_string);
+        }
+        _ => {}
     }
-}
-
-fn with_wait(progress: BootstrapProgress, waiting: &Waiting) -> BootstrapProgress {
-    match waiting {
-        Waiting::UnknownPeers { .. } => BootstrapProgress {
-            silent: waiting.missing(),
-            ..progress
-        },
-        Waiting::Blocked { cluster, .. } => BootstrapProgress {
-            silent: waiting.missing(),
-            cluster: Some(cluster.to_string()),
-            ..progress
-        },
-        Waiting::StandBy { proposer } => BootstrapProgress {
-            proposer: Some(proposer.to_string()),
-            ..progress
-        },
-        Waiting::InProgress { cluster, proposer } => BootstrapProgress {
-            cluster: Some(cluster.to_string()),
-            proposer: proposer.as_ref().map(ToString::to_string),
-            ..progress
-        },
-        Waiting::NotAsked
-        | Waiting::Unlisted { .. }
-        | Waiting::LedgerLost
-        | Waiting::Ambiguous { .. }
-        | Waiting::Mismatch { .. }
-        | Waiting::Servers { .. } => progress,
-    }
+    Some(progress)
 }

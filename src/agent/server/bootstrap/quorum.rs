@@ -29,7 +29,7 @@ impl BootstrapDriver {
     /// Whenever the cluster has no leader, publishes a status message that explains why. Runs until
     /// raft shuts down.
     pub(super) async fn watch_quorum(&self, cluster: ClusterId) {
-        let mut view = self.deps.raft_view.clone();
+        let mut view = self.deps.raft.view();
         while until(&mut view, |view| view.leader.is_none()).await {
             let mut pause = GRACE_PERIOD;
             loop {

@@ -89,7 +89,8 @@ impl BootstrapDriver {
         info!(target: "agent.server", cluster_id = %cluster,
             "Attempting bootstrap with nodes: {nodes}");
         // The others have to write a record too, probably to the same kind of disk.
-        let limit = ROUND_LIMIT * 2_u32.pow(failures.timeouts) + self.sync_times.slowest() * 2;
+        let limit =
+            ROUND_LIMIT * 2_u32.pow(failures.timeouts) + self.published.sync_times.slowest() * 2;
         let until = Instant::now() + limit;
         if self.count(&mut tally, until, plan.as_deref()).await? {
             *failures = Failures::default();

@@ -39,13 +39,13 @@ impl BootstrapDriver {
     /// The error of a recent write of the bootstrap record, unless a later one succeeded. A write
     /// that hangs counts too.
     pub(crate) fn disk_error(&self) -> Option<String> {
-        if self.sync_times.stalled() >= Some(SyncTimes::HUNG) {
+        if self.published.sync_times.stalled() >= Some(SyncTimes::HUNG) {
             return Some(format!(
                 "a write has not finished within {:?}",
                 SyncTimes::HUNG
             ));
         }
-        let (error, at) = self.write_failure.borrow().clone()?;
+        let (error, at) = self.published.failure.borrow().clone()?;
         (at.elapsed() < WRITE_FAILURE_TTL).then_some(error)
     }
 
