@@ -67,6 +67,14 @@ impl NodeError {
         self.kind().is_refusal()
     }
 
+    /// Whether the request exceeds a quota or a rate, which every server would find.
+    pub fn exceeds_allowance(&self) -> bool {
+        matches!(
+            self.kind(),
+            ErrorKind::QuotaExceeded | ErrorKind::RateLimited
+        )
+    }
+
     /// Whether a rate or a server's load has held the request back, so that it can be repeated.
     pub fn is_limit(&self) -> bool {
         matches!(self.kind(), ErrorKind::RateLimited | ErrorKind::Overloaded)

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use quorate_api::{ApiCaller, ErrorKind};
+use quorate_api::ApiCaller;
 use quorate_base::acl::Initiator;
 use quorate_base::types::{CONSUL_VERSION, FleetInterval, MemberStatus};
 use quorate_config::Config;
@@ -132,11 +132,7 @@ impl AgentCatalog {
 
 /// Whether a server has turned a write down, so that it cannot arrive later.
 fn is_rejection(error: &NodeError) -> bool {
-    let is_limit = matches!(
-        error.kind(),
-        ErrorKind::QuotaExceeded | ErrorKind::RateLimited
-    );
-    is_limit || error.is_refusal()
+    error.exceeds_allowance() || error.is_refusal()
 }
 
 impl Catalogue for AgentCatalog {

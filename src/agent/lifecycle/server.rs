@@ -13,6 +13,7 @@ use quorate_base::host::{Location, work_on};
 use quorate_base::types::{RaftId, ServerRole};
 use quorate_config::{AclConfig, BootstrapSafety, Config};
 use quorate_enrol::{Issuer, Policy, Rules};
+use quorate_gossip::Gossip;
 use quorate_raft::{Raft, RaftConfig};
 use quorate_server::protocol::generations::Generations;
 use quorate_server::protocol::transport::RpcTransport;
@@ -22,12 +23,13 @@ use quorate_server::serve::backups::Stores;
 use quorate_server::serve::local::Local;
 use tokio::sync::watch;
 
-use super::start::{Base, Network};
+use super::start::Base;
 use crate::components::ServerComponents;
 use crate::error::AgentError;
 use crate::join::Sources;
 use crate::membership::cluster_id::Membership;
 use crate::membership::evidence::Evidence;
+use crate::peers::Peers;
 use crate::peers::datacenters::{self, Datacenters};
 use crate::server::admission::{self, ServerAdmission};
 use crate::server::bootstrap::{
@@ -46,6 +48,7 @@ pub(crate) struct Server {
     listener: Listener,
     bootstrap_settings: BootstrapSettings,
     ledger_store: LedgerStore,
+    rules: Rules,
     pub(crate) role: ServerRole,
 }
 
@@ -64,12 +67,12 @@ impl Server {
         self,
         config: &Config,
         base: &Base,
-        network: &Network,
-        rules: Rules,
+        gossip: &Gossip,
+        peers: &Arc<Peers>,
         evidence: watch::Receiver<Evidence>,
         sources: &Sources,
     ) -> Result<(ServerComponents, TaskResources), AgentError> {
-        let (raft, gossip) = (self.raft, &network.gossip);
+        let raft = self.raft;
         let inputs = datacenters::Inputs {
             gossip: gossip.clone(),
             membership: Arc::clone(&base.membership),
@@ -80,7 +83,7 @@ impl Server {
         };
         let datacenters = Datacenters::open(config, self.role.rpc_addr, inputs).await?;
         let issuer = Issuer::new(
-            Policy::new(Arc::new(config.clone()), rules),
+            Policy::new(Arc::new(config.clone()), self.rules),
             base.directory.clone(),
             raft.clone(),
             gossip.clone(),
@@ -94,7 +97,7 @@ impl Server {
             base.pool.clone(),
             gossip.clone(),
             Arc::clone(&base.clock),
-            network.tasks.stopping(),
+            base.tasks.stopping(),
             config,
         );
         let (gate, seen_gate) = watch::channel(Gate::Open);
@@ -121,12 +124,12 @@ impl Server {
             raft: raft.clone(),
             gossip: gossip.clone(),
             pool: base.pool.clone(),
-            peers: Arc::clone(&network.peers),
+            peers: Arc::clone(peers),
             membership: Arc::clone(&base.membership),
             evidence,
             host: Arc::clone(&base.host),
             gate: seen_gate,
-            end: network.end.clone(),
+            end: base.end.clone(),
         };
         let bootstrap =
             BootstrapDriver::new(self.bootstrap_settings, dependencies, self.ledger_store);
@@ -151,7 +154,7 @@ impl Server {
 ///
 /// # Errors
 /// If one of them cannot be opened, or the raft log is gone.
-pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentError> {
+pub(crate) async fn open(config: &Config, base: &Base, rules: Rules) -> Result<Server, AgentError> {
     let bind = config.server_bind();
     let mut limits = Limits::default();
     limits.connections = base.host.connections_max();
@@ -217,6 +220,7 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
         listener,
         bootstrap_settings,
         ledger_store,
+        rules,
         role,
     })
 }

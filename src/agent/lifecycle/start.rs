@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use quorate_api::Reader;
 use quorate_api::warnings::Warnings;
 use quorate_autojoin::bootstrap::Predecessors;
+use quorate_base::acl::DefaultPolicy;
 use quorate_base::datadir::{DataDir, PeerAddress};
 use quorate_base::host::{Clock, Host, Location, is_disk_full, leaving_from, work_on};
 use quorate_base::log::warn;
@@ -68,14 +69,8 @@ pub(crate) struct Base {
     pub(crate) former: Option<ClusterId>,
     /// Addresses of members from the last run.
     pub(crate) remembered: Vec<PeerAddress>,
-}
-
-/// The components that both servers and clients have once gossip runs.
-pub(super) struct Network {
-    pub(super) gossip: Gossip,
-    pub(super) peers: Arc<Peers>,
-    pub(super) tasks: Tasks,
-    pub(super) end: mpsc::Sender<End>,
+    pub(crate) tasks: Tasks,
+    pub(crate) end: mpsc::Sender<End>,
 }
 
 /// Starts an agent. An async function is compiled in each crate that awaits it, with all that it
@@ -113,7 +108,9 @@ async fn start(
     let host_name = std::mem::replace(&mut written.node_name, config.node_name.clone());
     let unbound_host = Arc::clone(&host);
     let host = leaving_from(host, config.bind_addr);
-    let base = open_base(host, directory, dir, &config, tls).await?;
+    let (tasks, panics) = Tasks::new();
+    let (end, ends) = mpsc::channel(4);
+    let base = open_base(host, directory, dir, &config, tls, tasks.clone(), end).await?;
     remember_settings(&config, &base.dir).await?;
     Box::pin(secret::resume(
         &base.dir,
@@ -123,7 +120,7 @@ async fn start(
     ))
     .await?;
     let opened = match config.mode {
-        Mode::Server => Some(server::open(&config, &base).await?),
+        Mode::Server => Some(server::open(&config, &base, rules).await?),
         Mode::Client => None,
     };
     let stored = Box::pin(StoredCredentials::open(
@@ -134,30 +131,17 @@ async fn start(
     let role = opened.as_ref().map(|server| &server.role);
     let gossip = gossip::start(&config, &base, role, stored.as_ref()).await?;
 
-    let (tasks, panics) = Tasks::new();
-    let (end, ends) = mpsc::channel(4);
     let (evidence, mut seen) = watch::channel(sources.initial_evidence());
     let secret_renewer = secret::SecretRenewer::new(&config, &mut seen);
     let (peers, prober) = Peers::new(gossip.clone(), base.pool.clone());
-    let network = Network {
-        gossip,
-        peers,
-        tasks,
-        end,
-    };
     let (server, resources) = match opened {
         Some(opened) => {
-            Some(Box::pin(opened.connect(&config, &base, &network, rules, seen, &sources)).await?)
+            let connecting = opened.connect(&config, &base, &gossip, &peers, seen, &sources);
+            Some(Box::pin(connecting).await?)
         }
         None => None,
     }
     .unzip();
-    let Network {
-        gossip,
-        peers,
-        tasks,
-        end,
-    } = network;
     unless_disk_full(write_pid(&config), config.mode)?;
 
     let (source_statuses, seen_sources) = watch::channel(sources.initial_status());
@@ -173,21 +157,17 @@ async fn start(
         local.map(|local| Arc::clone(local.issuer())),
     );
     let backups = backup_status(&config, &base, local).await?;
-    let router = Router::new(
+    let mut router = Router::new(
         gossip.clone(),
         base.pool.clone(),
         Arc::clone(&peers),
         local.cloned(),
         config.rpc_hold_timeout,
         &*base.host,
-    )
-    .with_datacenters(
-        resources
-            .as_ref()
-            .map(|server| Arc::clone(&server.datacenters)),
-    )
-    .with_join_evidence(evidence.subscribe())
-    .with_default_policy(config.acl.default_policy());
+    );
+    router.datacenters = resources.as_ref().map(|own| Arc::clone(&own.datacenters));
+    router.join_evidence = Some(evidence.subscribe());
+    router.needs_acls = config.acl.default_policy() == Some(DefaultPolicy::Deny);
     let router = Arc::new(router);
     let machine = Arc::new(OwnMachine::new(&config.cloud));
     let services = services(&config, &base, &gossip, &machine).await;
@@ -242,7 +222,7 @@ async fn start(
         services,
         machine,
         backups,
-        end,
+        end: base.end,
         settings: Arc::new(settings),
         why,
         peers,
@@ -389,6 +369,8 @@ async fn open_base(
     dir: DataDir,
     config: &Config,
     tls: Tls,
+    tasks: Tasks,
+    end: mpsc::Sender<End>,
 ) -> Result<Base, AgentError> {
     let (node_id, now_ms) = (config.node_id, host.now_ms());
     let derives_id = node_id.is_none() && !config.disable_host_node_id;
@@ -459,6 +441,8 @@ async fn open_base(
         tls,
         former,
         remembered,
+        tasks,
+        end,
     })
 }
 

@@ -17,9 +17,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use quorate_api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Workers, overloaded};
+use quorate_api::{ApiCaller, INLINE_BYTES_MAX, Workers, overloaded};
 use quorate_autojoin::peers::Probe;
-use quorate_base::acl::DefaultPolicy;
 use quorate_base::host::Host;
 use quorate_base::telemetry::series;
 use quorate_base::types::{Datacenter, ExponentialBackoff, FleetInterval, MemberStatus, chain};
@@ -71,13 +70,13 @@ pub(crate) struct Router {
     local: Option<Local>,
     hold: Duration,
     peers: Arc<Peers>,
-    /// Tells whether the first attempt to join is over.
-    join_evidence: Option<watch::Receiver<Evidence>>,
+    /// Lets a client hold requests until its first attempt to join is over.
+    pub(crate) join_evidence: Option<watch::Receiver<Evidence>>,
     /// Whether only a server that enforces ACLs may answer.
-    needs_acls: bool,
+    pub(crate) needs_acls: bool,
     own: Datacenter,
     /// `None` on a client.
-    datacenters: Option<Arc<Datacenters>>,
+    pub(crate) datacenters: Option<Arc<Datacenters>>,
     pub(crate) limiter: Arc<Limiter>,
     /// On a server without a leader, another server that has one.
     current_server: Mutex<Option<SocketAddr>>,
@@ -121,28 +120,6 @@ impl Router {
             hold,
             peers,
             needs_acls: false,
-        }
-    }
-
-    /// Lets only servers that enforce ACLs answer, if this agent denies by default.
-    pub(crate) fn with_default_policy(self, policy: Option<DefaultPolicy>) -> Self {
-        let needs_acls = policy == Some(DefaultPolicy::Deny);
-        Self { needs_acls, ..self }
-    }
-
-    /// Lets a client hold requests during its first attempt to join.
-    pub(crate) fn with_join_evidence(self, evidence: watch::Receiver<Evidence>) -> Self {
-        Self {
-            join_evidence: Some(evidence),
-            ..self
-        }
-    }
-
-    /// Lets a server reach other datacenters.
-    pub(crate) fn with_datacenters(self, datacenters: Option<Arc<Datacenters>>) -> Self {
-        Self {
-            datacenters,
-            ..self
         }
     }
 
@@ -357,10 +334,7 @@ impl Router {
                 error.is_refusal()
                     // The caches of a large fleet fill every server, so moving on would never end.
                     || (request.is_refresh() && error.is_limit())
-                    || matches!(
-                        error.kind(),
-                        ErrorKind::QuotaExceeded | ErrorKind::RateLimited
-                    )
+                    || error.exceeds_allowance()
             }
             Attempt::Retry(_) => false,
         };

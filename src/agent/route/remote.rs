@@ -8,10 +8,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_api::wan::{FailedOver, Failover, no_path};
-use quorate_api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, NodeError, Select, Selection};
+use quorate_api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Select, Selection};
 use quorate_autojoin::peers::datacenters::{ExchangeFailure, ExchangeFailureKind};
 use quorate_base::telemetry::series;
-use quorate_base::types::{ClusterId, Datacenter, chain};
+use quorate_base::types::{Datacenter, chain};
 use quorate_server::protocol::upgrade::check_receiver;
 use quorate_server::protocol::wan::{Part, Target, WanRequest};
 use quorate_server::protocol::{self, Request, Response};
@@ -34,11 +34,6 @@ impl Router {
         self.datacenters.as_deref()
     }
 
-    /// On a server, the cluster that is pinned to another datacenter's name.
-    pub(crate) fn cluster_of(&self, name: &str) -> Option<ClusterId> {
-        self.datacenters()?.cluster_of(name)
-    }
-
     /// Sends a request to one server of the caller's datacenter.
     pub(super) async fn attempt_remote(
         &self,
@@ -49,7 +44,7 @@ impl Router {
     ) -> Attempt {
         let name = caller.datacenter.as_deref().unwrap_or_default();
         let known = self.datacenters().and_then(|wan| {
-            let clusters = (self.cluster_of(name)?, wan.cluster()?);
+            let clusters = (wan.cluster_of(name)?, wan.cluster()?);
             let name: Datacenter = name.parse().ok()?;
             Some((wan, clusters, wan.pick(&name)?, name))
         });
@@ -296,12 +291,7 @@ fn conclude(
             Some((ExchangeFailureKind::Refused, cause)),
         ),
         // The advice in these errors would otherwise be followed in the wrong datacenter.
-        Ok(Ok(Response::Failed(error)))
-            if matches!(
-                error.kind(),
-                ErrorKind::QuotaExceeded | ErrorKind::RateLimited
-            ) =>
-        {
+        Ok(Ok(Response::Failed(error))) if error.exceeds_allowance() => {
             let text = format!("{error} (in {name}, so add `-datacenter={name}`)");
             (Attempt::Fatal(NodeError::Failed(text)), None)
         }

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use quorate_api::{Consistency, Reading, Select, Selection};
+use quorate_api::{Consistency, ErrorKind, Reading, Select, Selection};
 use quorate_autojoin::why::Readiness;
 use quorate_base::host::Real;
 use quorate_base::types::{Announcement, NodeId, RaftId, Reason, Role, ServerRole};
