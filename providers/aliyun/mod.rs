@@ -137,10 +137,6 @@ async fn check_permission(list: &Call<'_>) -> Result<(), ResolveError> {
 
 fn check_region(text: &str) -> Result<(), String> {
     let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if text.chars().all(is_name) {
-        return Ok(());
-    }
-    Err(format!(
-        "must be a region such as `cn-hangzhou`, not `{text}`"
-    ))
+    let is_valid = text.chars().all(is_name);
+    is_valid.ok_or_else(|| format!("must be a region such as `cn-hangzhou`, not `{text}`"))
 }

@@ -110,10 +110,8 @@ fn check_cluster(text: &str) -> Result<(), String> {
 }
 
 fn check_family(text: &str) -> Result<(), String> {
-    if is_valid_name(text, 255, "-_") {
-        return Ok(());
-    }
-    Err("must contain only letters, digits, hyphens and underscores".to_owned())
+    let is_valid = is_valid_name(text, 255, "-_");
+    is_valid.ok_or_else(|| "must contain only letters, digits, hyphens and underscores".to_owned())
 }
 
 fn check_role(text: &str) -> Result<(), String> {
@@ -125,15 +123,13 @@ fn check_role(text: &str) -> Result<(), String> {
 }
 
 fn check_external_id(text: &str) -> Result<(), String> {
-    if text.len() >= 2 && is_valid_name(text, 1_224, "+=,.@:/_-") {
-        return Ok(());
-    }
-    Err("must have 2 to 1,224 characters: letters, digits and `+=,.@:/_-`".to_owned())
+    let is_valid = text.len() >= 2 && is_valid_name(text, 1_224, "+=,.@:/_-");
+    is_valid.ok_or_else(|| {
+        "must have 2 to 1,224 characters: letters, digits and `+=,.@:/_-`".to_owned()
+    })
 }
 
 fn check_session(text: &str) -> Result<(), String> {
-    if text.len() >= 2 && is_valid_name(text, 64, "+=,.@_-") {
-        return Ok(());
-    }
-    Err("must have 2 to 64 characters: letters, digits and `+=,.@_-`".to_owned())
+    let is_valid = text.len() >= 2 && is_valid_name(text, 64, "+=,.@_-");
+    is_valid.ok_or_else(|| "must have 2 to 64 characters: letters, digits and `+=,.@_-`".to_owned())
 }

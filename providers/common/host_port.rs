@@ -23,10 +23,7 @@ pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
         }
         None => (text, None),
     };
-    let inner = host
-        .strip_prefix('[')
-        .and_then(|rest| rest.strip_suffix(']'));
-    if let Some(inner) = inner {
+    if let Some(inner) = host.strip_circumfix('[', ']') {
         let ip: IpAddr = inner.parse().map_err(|_not_an_address| invalid())?;
         return Ok((Host::Ip(ip), port));
     }

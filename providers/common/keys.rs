@@ -4,6 +4,8 @@
 //! This module does no I/O. Each provider declares its keys as data, and [`crate::Query`] validates
 //! its input against those declarations.
 
+use std::ops::RangeInclusive;
+
 pub(crate) use strsim::levenshtein as distance;
 
 /// All keys that a provider accepts. One inner list has the provider's own keys. The others, such
@@ -146,6 +148,15 @@ pub(crate) fn check_list(list: &str, known: &[&str], all: Option<&str>) -> Resul
     let first = all.map_or_else(String::new, |all| format!("`{all}` or "));
     let known = known.join(", ");
     Err(format!("must be {first}a list of {known}, not `{invalid}`"))
+}
+
+/// Accepts a whole number within `range`.
+pub(crate) fn check_number(text: &str, range: RangeInclusive<u32>) -> Result<(), String> {
+    let is_within = text
+        .parse::<u32>()
+        .is_ok_and(|number| range.contains(&number));
+    let (least, most) = range.into_inner();
+    is_within.ok_or_else(|| format!("must be a number from {least} to {most}, not `{text}`"))
 }
 
 /// The values that Go's `strconv.ParseBool`, and therefore go-discover, accepts as booleans.

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::common::host_port;
 use crate::common::io::{DnsError, Known, Question, Record, RecordKind};
-use crate::common::keys::Key;
+use crate::common::keys::{Key, check_number};
 use crate::common::provider::{Limits, Lookup};
 use crate::{Answer, Contact, Gap, Host, Io, Kind, ResolveError};
 
@@ -36,7 +36,7 @@ pub(crate) const MIN_RECORDS: Key = Key::optional(
     "min_records",
     "the result is incomplete with fewer records than this; 0 accepts an empty result",
 )
-.checked(check_count);
+.checked(|text| check_number(text, 0..=65_535));
 
 /// Looks up the DNS records of one type. If `resolver=` is set, asks that name server.
 pub(crate) async fn ask(
@@ -152,19 +152,8 @@ pub(crate) fn check_names(list: &str) -> Result<(), String> {
 }
 
 fn check_resolver(text: &str) -> Result<(), String> {
-    match server(text) {
-        Some(_server) => Ok(()),
-        None => Err(format!(
-            "must be an IP address with an optional port, not `{text}`"
-        )),
-    }
-}
-
-fn check_count(text: &str) -> Result<(), String> {
-    match text.parse::<u16>() {
-        Ok(_count) => Ok(()),
-        Err(_no_count) => Err(format!("must be a number from 0 to 65535, not `{text}`")),
-    }
+    let invalid = || format!("must be an IP address with an optional port, not `{text}`");
+    server(text).map(drop).ok_or_else(invalid)
 }
 
 fn server(text: &str) -> Option<SocketAddr> {

@@ -88,17 +88,15 @@ const PEM_BYTES_MAX: usize = 4 << 20;
 
 /// Checks that `text` is a base URL: nothing but scheme, host, port and path.
 pub(crate) fn check_url(text: &str) -> Result<(), String> {
-    let plain = |url: &Url| {
+    let plain = |url: Url| {
         let is_web = matches!(url.scheme(), "https" | "http");
         let has_user = !url.username().is_empty() || url.password().is_some();
         is_web && url.has_host() && !has_user && url.query().is_none() && url.fragment().is_none()
     };
-    match Url::parse(text) {
-        Ok(url) if plain(&url) => Ok(()),
-        _ => Err(
-            "must be https:// or http:// with only a host and an optional port and path".to_owned(),
-        ),
-    }
+    let reason = "must be https:// or http:// with only a host and an optional port and path";
+    Url::parse(text)
+        .is_ok_and(plain)
+        .ok_or_else(|| reason.to_owned())
 }
 
 fn check_proxy(text: &str) -> Result<(), String> {

@@ -21,6 +21,7 @@ mod tests;
 
 use std::time::Duration;
 
+use crate::common::keys::check_number;
 use crate::{
     ADDRESS_KEYS, About, Command, Definition, Key, Kind, Lookup, Query, ResolveError, Seen,
 };
@@ -51,7 +52,7 @@ const KEYS: &[Key] = &[
         "partial_code",
         "exit code with which the program reports an incomplete list",
     )
-    .checked(check_code),
+    .checked(|text| check_number(text, 1..=255)),
     Key::optional(
         "timeout",
         "seconds until the program and its children are killed; default: 27, which is 90 % of the lookup timeout",
@@ -119,13 +120,6 @@ fn code(query: &Query) -> Option<i32> {
 fn timeout(query: &Query) -> Option<Duration> {
     let seconds = query.value("timeout")?.parse().ok()?;
     Some(Duration::from_secs(seconds))
-}
-
-fn check_code(text: &str) -> Result<(), String> {
-    match text.parse::<u8>() {
-        Ok(code) if code > 0 => Ok(()),
-        _ => Err(format!("must be a number from 1 to 255, not `{text}`")),
-    }
 }
 
 fn check_timeout(text: &str) -> Result<(), String> {

@@ -42,10 +42,7 @@ fn is_json_list(text: &str) -> bool {
 /// quotes. A name needs a port. Otherwise the words of a stray log message would be taken for host
 /// names.
 fn address(word: &str, call: &'static str) -> Result<Instance, String> {
-    let inner = word
-        .strip_prefix('"')
-        .and_then(|rest| rest.strip_suffix('"'));
-    let word = inner.unwrap_or(word);
+    let word = word.strip_circumfix('"', '"').unwrap_or(word);
     if word.contains('%') {
         return Err(format!(
             "has `{word}`, which others cannot reach: its zone is this machine's"

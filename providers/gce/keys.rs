@@ -173,20 +173,13 @@ fn anchored(pattern: &str) -> Result<Regex, String> {
 
 fn check_text(text: &str) -> Result<(), String> {
     let is_text = text.chars().count() <= NAME_CHARS_MAX && !text.chars().any(char::is_control);
-    if is_text {
-        return Ok(());
-    }
-    Err(format!(
-        "must have at most {NAME_CHARS_MAX} characters, all printable"
-    ))
+    is_text.ok_or_else(|| format!("must have at most {NAME_CHARS_MAX} characters, all printable"))
 }
 
 fn check_label_key(text: &str) -> Result<(), String> {
     let is_letter = |c: char| (c.is_alphanumeric() && !c.is_uppercase()) || c == '-' || c == '_';
-    if text.chars().count() <= NAME_CHARS_MAX && text.chars().all(is_letter) {
-        return Ok(());
-    }
-    Err("must contain only lower-case letters, digits, `-` and `_`".to_owned())
+    let is_valid = text.chars().count() <= NAME_CHARS_MAX && text.chars().all(is_letter);
+    is_valid.ok_or_else(|| "must contain only lower-case letters, digits, `-` and `_`".to_owned())
 }
 
 fn check_name(text: &str) -> Result<(), String> {
@@ -203,10 +196,9 @@ fn check_name(text: &str) -> Result<(), String> {
 
 fn check_project(text: &str) -> Result<(), String> {
     let is_letter = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.:".contains(c);
-    if text.len() <= PROJECT_CHARS_MAX && text.chars().all(is_letter) {
-        return Ok(());
-    }
-    Err("must be a project id such as `my-project-1`, not a display name".to_owned())
+    let is_valid = text.len() <= PROJECT_CHARS_MAX && text.chars().all(is_letter);
+    is_valid
+        .ok_or_else(|| "must be a project id such as `my-project-1`, not a display name".to_owned())
 }
 
 #[cfg(test)]

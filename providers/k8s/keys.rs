@@ -3,7 +3,7 @@
 //! This module does no I/O. go-discover's keys have the same names and meaning here.
 
 use crate::common::host_port;
-use crate::common::keys::go_bool;
+use crate::common::keys::{check_number, go_bool};
 use crate::{Key, Query, QueryError};
 
 /// Why a pod that is left out may still be a server.
@@ -47,7 +47,8 @@ pub(super) const KEYS: &[Key] = &[
     )
     .checked(check_namespace),
     Key::optional("port_name", "name of the port to use for joining"),
-    Key::optional("replicas", "number of pods; for `source=ordinal`").checked(check_replicas),
+    Key::optional("replicas", "number of pods; for `source=ordinal`")
+        .checked(|text| check_number(text, 1..=REPLICAS_MAX)),
     Key::optional(
         "service",
         "Service whose endpoints are read, or that governs the StatefulSet",
@@ -58,7 +59,8 @@ pub(super) const KEYS: &[Key] = &[
         "`pods` (default), `endpointslice` of a `service`, `service_dns`: the same by DNS, or `ordinal`: names of a StatefulSet's pods, without using the API",
     )
     .choices(&["pods", "endpointslice", "service_dns", "ordinal"]),
-    Key::optional("start", "first ordinal; for `source=ordinal`; default: 0").checked(check_number),
+    Key::optional("start", "first ordinal; for `source=ordinal`; default: 0")
+        .checked(|text| check_number(text, 0..=START_MAX)),
     Key::optional("stateful_set", "name of the StatefulSet; for `source=ordinal`")
         .checked(check_label),
     Key::secret("token", "bearer token; default: the kubeconfig's or the service account's"),
@@ -67,6 +69,9 @@ pub(super) const KEYS: &[Key] = &[
 
 /// Maximum number of replicas of a `StatefulSet`. No cluster of agents is larger.
 const REPLICAS_MAX: u32 = 1_000;
+
+/// The highest first ordinal, so that `start + replicas` cannot overflow.
+const START_MAX: u32 = 1_000_000;
 
 /// Which address of a pod is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -189,17 +194,13 @@ const fn rules(source: &str) -> (Names, &'static [Names]) {
 }
 
 fn check_bool(text: &str) -> Result<(), String> {
-    match go_bool(text) {
-        Some(_either) => Ok(()),
-        None => Err(format!("must be `true` or `false`, not `{text}`")),
-    }
+    let invalid = || format!("must be `true` or `false`, not `{text}`");
+    go_bool(text).map(drop).ok_or_else(invalid)
 }
 
 fn check_label(text: &str) -> Result<(), String> {
-    if host_port::is_name(text) && !text.contains('.') {
-        return Ok(());
-    }
-    Err(format!("must be a Kubernetes object name, not `{text}`"))
+    let is_label = host_port::is_name(text) && !text.contains('.');
+    is_label.ok_or_else(|| format!("must be a Kubernetes object name, not `{text}`"))
 }
 
 fn check_namespace(text: &str) -> Result<(), String> {
@@ -210,25 +211,5 @@ fn check_namespace(text: &str) -> Result<(), String> {
 }
 
 fn check_name(text: &str) -> Result<(), String> {
-    if host_port::is_name(text) {
-        return Ok(());
-    }
-    Err(format!("must be a DNS name, not `{text}`"))
-}
-
-fn check_replicas(text: &str) -> Result<(), String> {
-    match text.parse::<u32>() {
-        Ok(count) if (1..=REPLICAS_MAX).contains(&count) => Ok(()),
-        _ => Err(format!(
-            "must be a number from 1 to {REPLICAS_MAX}, not `{text}`"
-        )),
-    }
-}
-
-fn check_number(text: &str) -> Result<(), String> {
-    // Cap the first pod ordinal (the `start` key), so that `start + replicas` cannot overflow.
-    match text.parse::<u32>() {
-        Ok(count) if count <= 1_000_000 => Ok(()),
-        _ => Err(format!("must be a number from 0 to 1000000, not `{text}`")),
-    }
+    host_port::is_name(text).ok_or_else(|| format!("must be a DNS name, not `{text}`"))
 }

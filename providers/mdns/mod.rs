@@ -130,10 +130,6 @@ fn is_off(query: &Query, key: &str) -> bool {
 }
 
 fn check_name(text: &str) -> Result<(), String> {
-    match Name::from_str_relaxed(text) {
-        Ok(_name) => Ok(()),
-        Err(_no_name) => Err(format!(
-            "must be a name such as `_consul._tcp`, not `{text}`"
-        )),
-    }
+    let is_name = Name::from_str_relaxed(text).is_ok();
+    is_name.ok_or_else(|| format!("must be a name such as `_consul._tcp`, not `{text}`"))
 }

@@ -147,8 +147,5 @@ fn check_token(text: &str) -> Result<(), String> {
     let is_token = text
         .split_once('!')
         .is_some_and(|(user, rest)| user.contains('@') && rest.contains('='));
-    if is_token {
-        return Ok(());
-    }
-    Err("must have the form `USER@REALM!ID=SECRET`".to_owned())
+    is_token.ok_or_else(|| "must have the form `USER@REALM!ID=SECRET`".to_owned())
 }

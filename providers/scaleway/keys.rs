@@ -56,10 +56,7 @@ pub(super) fn is_known(region: &str) -> bool {
 }
 
 fn check_region(text: &str) -> Result<(), String> {
-    if is_known(text) {
-        return Ok(());
-    }
-    Err(format!(
+    is_known(text).ok_or_else(|| format!(
         "must be one of fr-par, it-mil, nl-ams, pl-waw, par1, ams1, not `{text}`; for another region, list its zones in `zone`"
     ))
 }

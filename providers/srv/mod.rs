@@ -241,15 +241,11 @@ fn is_names(query: &Query) -> bool {
 }
 
 fn check_name(text: &str) -> Result<(), String> {
-    if host_port::is_name(text.strip_suffix('.').unwrap_or(text)) {
-        return Ok(());
-    }
-    Err(format!("must be a host name, not `{text}`"))
+    let is_name = host_port::is_name(text.strip_suffix('.').unwrap_or(text));
+    is_name.ok_or_else(|| format!("must be a host name, not `{text}`"))
 }
 
 fn check_label(text: &str) -> Result<(), String> {
-    if host_port::is_name(text) && !text.contains('.') {
-        return Ok(());
-    }
-    Err(format!("must be a single DNS label, not `{text}`"))
+    let is_label = host_port::is_name(text) && !text.contains('.');
+    is_label.ok_or_else(|| format!("must be a single DNS label, not `{text}`"))
 }

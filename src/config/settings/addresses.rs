@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::str::FromStr;
 
 use serde_json::{Value, json};
 
@@ -292,10 +291,8 @@ fn unique_words(text: &str) -> impl Iterator<Item = &str> {
 
 /// Parses an IP address. As in Consul, IPv6 may be in brackets.
 pub(super) fn parse_ip(text: &str) -> Result<IpAddr, String> {
-    let bare = text
-        .strip_prefix('[')
-        .and_then(|rest| rest.strip_suffix(']'));
-    let addr = IpAddr::from_str(bare.unwrap_or(text));
+    let bare = text.strip_circumfix('[', ']').unwrap_or(text);
+    let addr = bare.parse::<IpAddr>();
     addr.map_err(|_no_address| "must be an ip address".to_owned())
 }
 
