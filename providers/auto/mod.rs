@@ -20,9 +20,7 @@ mod tests;
 
 use crate::common::machine::{Cloud, Facts, group, recognise};
 use crate::common::options::ENDPOINT_TYPE;
-use crate::{
-    ADDRESS_KEYS, About, Definition, Key, Kind, Lookup, Pace, Query, QueryError, ResolveError, Seen,
-};
+use crate::{ADDRESS_KEYS, About, Definition, Key, Kind, Lookup, Pace, ResolveError, Seen};
 
 const NAME: &str = "auto";
 
@@ -69,20 +67,11 @@ const RECOGNISE: &str = "recognise the cloud";
 
 pub(crate) const PROVIDER: Definition = Definition {
     keys: &[KEYS, ADDRESS_KEYS],
-    check,
+    check: |query| query.pair("tag_key", "tag_value").map(drop),
     // The cloud is known only during the lookup, so this is the pace of most large clouds.
     pace: |_| Pace::every(1),
     ..Definition::new(NAME, &ABOUT, |lookup, seen| Box::pin(read(lookup, seen)))
 };
-
-fn check(query: &Query) -> Result<(), QueryError> {
-    let has = |key| query.value(key).is_some();
-    match (has("tag_key"), has("tag_value")) {
-        (true, false) => Err(query.refusal("tag_value", "is required with `tag_key`")),
-        (false, true) => Err(query.refusal("tag_key", "is required with `tag_value`")),
-        _ => Ok(()),
-    }
-}
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let cloud = cloud(lookup).await?;

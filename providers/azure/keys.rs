@@ -154,20 +154,19 @@ pub(super) fn cloud(name: &str) -> Cloud {
 fn wanted(query: &Query) -> Result<Wanted, QueryError> {
     let invalid = |key, why: &str| query.refusal(key, why);
     let value = |key| query.value(key).map(str::to_owned);
-    let tag = (value("tag_name"), value("tag_value"));
+    let tag = query.pair("tag_name", "tag_value")?;
     match (tag, value("resource_group"), value("vm_scale_set")) {
-        ((None, None), Some(group), Some(set)) => Ok(Wanted::Set { group, set }),
-        ((Some(name), Some(value)), _, None) => Ok(Wanted::Tag { name, value }),
-        ((Some(_), None), _, _) => Err(invalid("tag_value", "is required with `tag_name`")),
-        ((None, Some(_)), _, _) => Err(invalid("tag_name", "is required with `tag_value`")),
-        ((None, None), None, Some(_)) => {
-            Err(invalid("resource_group", "is required with `vm_scale_set`"))
-        }
-        ((Some(_), Some(_)), _, Some(_)) => Err(invalid(
+        (None, Some(group), Some(set)) => Ok(Wanted::Set { group, set }),
+        (Some((name, value)), _, None) => Ok(Wanted::Tag {
+            name: name.to_owned(),
+            value: value.to_owned(),
+        }),
+        (None, None, Some(_)) => Err(invalid("resource_group", "is required with `vm_scale_set`")),
+        (Some(_), _, Some(_)) => Err(invalid(
             "vm_scale_set",
             "cannot be combined with tags; choose one",
         )),
-        ((None, None), _, None) => Err(invalid(
+        (None, _, None) => Err(invalid(
             "tag_name",
             "is missing: select machines with `tag_name` and `tag_value`, or with `resource_group` and `vm_scale_set`",
         )),

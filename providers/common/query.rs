@@ -114,6 +114,9 @@ impl PartialEq for Query {
 
 impl Eq for Query {}
 
+/// The values of two keys that go together.
+type Values<'a> = (&'a str, &'a str);
+
 impl Query {
     /// The name of the provider.
     pub const fn provider(&self) -> &'static str {
@@ -166,6 +169,20 @@ impl Query {
     pub(crate) const fn missing(&self, key: &'static str) -> QueryError {
         let provider = self.provider;
         QueryError::MissingKey { provider, key }
+    }
+
+    /// Returns the values of two keys that must be given together.
+    pub(crate) fn pair(
+        &self,
+        first: &'static str,
+        second: &'static str,
+    ) -> Result<Option<Values<'_>>, QueryError> {
+        let lacks = |key, given| Err(self.refusal(key, format!("is required with `{given}`")));
+        match (self.value(first), self.value(second)) {
+            (Some(_), None) => lacks(second, first),
+            (None, Some(_)) => lacks(first, second),
+            (first, second) => Ok(first.zip(second)),
+        }
     }
 
     /// A query without any key, not even the required ones.

@@ -143,15 +143,8 @@ fn filter(query: &Query) -> Result<Option<String>, QueryError> {
     if let Some(tag) = query.value("tag_value") {
         parts.push(format!("tags.items:{}", quoted(tag)));
     }
-    match (query.value("label_key"), query.value("label_value")) {
-        (Some(key), Some(value)) => parts.push(format!("labels.{key}={}", quoted(value))),
-        (Some(_), None) => {
-            return Err(query.refusal("label_value", "is required with `label_key`"));
-        }
-        (None, Some(_)) => {
-            return Err(query.refusal("label_key", "is required with `label_value`"));
-        }
-        (None, None) => {}
+    if let Some((key, value)) = query.pair("label_key", "label_value")? {
+        parts.push(format!("labels.{key}={}", quoted(value)));
     }
     parts.extend(query.value("filter").map(str::to_owned));
     Ok(match parts.as_slice() {
