@@ -3,8 +3,8 @@
 //! This module does no I/O. `tag_name` or `group_of` is required, unlike in go-discover, which by
 //! default lists every droplet of an account.
 
+use crate::Key;
 use crate::common::answer::States;
-use crate::{Key, Query};
 
 /// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
@@ -37,31 +37,3 @@ pub(super) const STATES: States = States {
     stopped: &["off", "archive"],
     ended: &[],
 };
-
-/// The region and status that a droplet must have to match. The API itself filters by tag.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Wanted<'a> {
-    region: Option<&'a str>,
-    status: Option<&'a str>,
-}
-
-impl<'a> Wanted<'a> {
-    pub(super) fn from_query(query: &'a Query) -> Self {
-        Self {
-            region: query.value("region"),
-            status: query.value("status"),
-        }
-    }
-
-    /// Returns why a droplet is excluded, or `None` if it matches.
-    pub(super) fn exclusion_reason(self, region: Option<&str>, status: &str) -> Option<String> {
-        match (self.region, region) {
-            (Some(wanted), Some(found)) if wanted != found => {
-                return Some(format!("is in the region {found}"));
-            }
-            (Some(_wanted), None) => return Some("is in no region".to_owned()),
-            _ => {}
-        }
-        STATES.exclusion_reason(status, self.status)
-    }
-}

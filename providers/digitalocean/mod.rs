@@ -58,7 +58,6 @@ fn check(query: &Query) -> Result<(), QueryError> {
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let token = lookup.needed_secret("api_token").await?;
     let rest = Rest::open(lookup, ENDPOINT).await?.with_bearer(&token);
-    let wanted = keys::Wanted::from_query(lookup.query);
     let members = pools::members(&rest).await?;
     let mut pages = Pages::new(&rest, OPERATION);
     let first = rest.get(OPERATION, "v2/droplets").query("per_page", PAGE);
@@ -66,7 +65,10 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     loop {
         let page: response::Page = call.json().await?;
         let next = page.links.and_then(response::Links::next);
-        let droplets = page.droplets.into_iter().map(|one| one.instance(wanted));
+        let droplets = page
+            .droplets
+            .into_iter()
+            .map(|one| one.instance(lookup.query));
         seen.instances
             .extend(droplets.map(|one| group::restrict(members.as_deref(), one)));
         let Some(next) = next else { return Ok(()) };

@@ -8,8 +8,8 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
-use super::keys::{STATES, Wanted};
-use crate::{Address, Instance};
+use super::keys::STATES;
+use crate::{Address, Instance, Query};
 
 /// One page of the list.
 #[derive(Debug, Deserialize)]
@@ -66,13 +66,19 @@ impl Links {
 
 impl Droplet {
     /// Converts this droplet to an [`Instance`]. The instance is marked as excluded if its region
-    /// or status does not match `wanted`.
-    pub(super) fn instance(self, wanted: Wanted<'_>) -> Instance {
+    /// or status does not match `query`. The API itself filters by tag.
+    pub(super) fn instance(self, query: &Query) -> Instance {
         let region = self.region.map(|region| region.slug);
         let status = self
             .status
             .unwrap_or_else(|| "of no known state".to_owned());
-        let dropped = wanted.exclusion_reason(region.as_deref(), &status);
+        let dropped = match (query.value("region"), &region) {
+            (Some(wanted), Some(found)) if wanted != found => {
+                Some(format!("is in the region {found}"))
+            }
+            (Some(_), None) => Some("is in no region".to_owned()),
+            _ => STATES.exclusion_reason(&status, query.value("status")),
+        };
         let networks = self.networks.into_iter();
         let all = networks
             .flat_map(|both| [both.v4, both.v6])

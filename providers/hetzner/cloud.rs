@@ -9,8 +9,8 @@ use std::net::IpAddr;
 
 use serde::Deserialize;
 
-use super::keys::{STATES, Wanted};
-use crate::{Address, Instance, Kind, Lookup, ResolveError, Rest, Seen};
+use super::keys::{STATES, exclusion_reason};
+use crate::{Address, Instance, Kind, Lookup, Query, ResolveError, Rest, Seen};
 
 const ENDPOINT: &str = "https://api.hetzner.cloud";
 
@@ -92,7 +92,6 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     let token = lookup.needed_secret("api_token").await?;
     let rest = rest.with_bearer(&token);
     let named = named_network(&rest).await?;
-    let wanted = Wanted::from_query(lookup.query);
     let mut call = rest.get(SERVERS, "v1/servers").query("per_page", PAGE);
     if let Some(selector) = lookup.query.value("label_selector") {
         call = call.query("label_selector", selector);
@@ -100,7 +99,7 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     let add = |page: Page| {
         let servers = page.servers.into_iter();
         seen.instances
-            .extend(servers.map(|server| server.instance(wanted, named.as_ref())));
+            .extend(servers.map(|server| server.instance(lookup.query, named.as_ref())));
         page.meta.pagination.next_page.map(|next| next.to_string())
     };
     call.each_page("page", add).await
@@ -130,12 +129,11 @@ async fn named_network(rest: &Rest<'_>) -> Result<Option<Network>, ResolveError>
 }
 
 impl Server {
-    fn instance(self, wanted: Wanted<'_>, named: Option<&Network>) -> Instance {
+    fn instance(self, query: &Query, named: Option<&Network>) -> Instance {
         let old = self.datacenter.and_then(|datacenter| datacenter.location);
         let zone = self.location.or(old).map(|place| place.name);
-        let dropped = wanted
-            .exclusion_reason(&self.name, zone.as_deref())
-            .or_else(|| wanted.state_exclusion_reason(&self.status));
+        let dropped = exclusion_reason(query, &self.name, zone.as_deref())
+            .or_else(|| STATES.exclusion_reason(&self.status, query.value("status")));
         let private = self.private_net.into_iter().flatten().enumerate();
         let private = private.filter_map(|(index, net)| net.address(index > 0, named));
         let public = self.public_net.and_then(|net| net.ipv4?.ip?.parse().ok());

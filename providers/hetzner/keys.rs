@@ -74,39 +74,21 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     Ok(())
 }
 
-/// Filters that are applied locally and not by the API.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Wanted<'a> {
-    location: Option<&'a str>,
-    name: Option<&'a str>,
-    status: Option<&'a str>,
-}
-
-impl<'a> Wanted<'a> {
-    pub(super) fn from_query(query: &'a Query) -> Self {
-        Self {
-            location: query.value("location"),
-            name: query.value("name"),
-            status: query.value("status"),
-        }
+/// Returns why the keys `location` and `name` exclude a server, if they do.
+pub(super) fn exclusion_reason(
+    query: &Query,
+    name: &str,
+    location: Option<&str>,
+) -> Option<String> {
+    if let Some(wanted) = query.value("location")
+        && location != Some(wanted)
+    {
+        return Some(format!("is not in {wanted}"));
     }
-
-    /// Returns why a server with this name and location is excluded, or `None` if it matches.
-    pub(super) fn exclusion_reason(self, name: &str, location: Option<&str>) -> Option<String> {
-        if let Some(wanted) = self.location.filter(|wanted| location != Some(wanted)) {
-            return Some(format!("is not in {wanted}"));
-        }
-        let is_named = self
-            .name
-            .is_none_or(|pattern| match pattern.strip_suffix('*') {
-                Some(beginning) => name.starts_with(beginning),
-                None => name == pattern,
-            });
-        (!is_named).then(|| "does not match `name`".to_owned())
-    }
-
-    /// Returns why a cloud server in this state is excluded, or `None` if it matches.
-    pub(super) fn state_exclusion_reason(self, status: &str) -> Option<String> {
-        STATES.exclusion_reason(status, self.status)
-    }
+    let pattern = query.value("name")?;
+    let is_named = match pattern.strip_suffix('*') {
+        Some(beginning) => name.starts_with(beginning),
+        None => name == pattern,
+    };
+    (!is_named).then(|| "does not match `name`".to_owned())
 }

@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::keys::Wanted;
+use super::keys::exclusion_reason;
 use crate::common::answer::States;
-use crate::{Address, Instance, Kind, Lookup, Pace, Reply, ResolveError, Rest, Seen, judge_status};
+use crate::{
+    Address, Instance, Kind, Lookup, Pace, Query, Reply, ResolveError, Rest, Seen, judge_status,
+};
 
 /// Robot does not report whether a server is switched on.
 pub(super) const STATES: States = States {
@@ -68,10 +70,9 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
         return Ok(());
     }
     let list: Vec<Entry> = call.parse(&call.accept(reply)?)?;
-    let wanted = Wanted::from_query(lookup.query);
     let servers = list.into_iter().map(|entry| entry.server);
     seen.instances
-        .extend(servers.map(|server| server.instance(wanted)));
+        .extend(servers.map(|server| server.instance(lookup.query)));
     Ok(())
 }
 
@@ -85,14 +86,14 @@ fn judge(reply: &Reply) -> Option<Kind> {
 }
 
 impl Server {
-    fn instance(self, wanted: Wanted<'_>) -> Instance {
+    fn instance(self, query: &Query) -> Instance {
         let name = self.name.unwrap_or_default();
         let dc = self.dc.unwrap_or_default().to_ascii_lowercase();
         // `FSN1-DC8` is a data center in the location `fsn1`.
         let location = dc.split('-').next().filter(|text| !text.is_empty());
         let status = self.status.unwrap_or_default();
         let cancelled = self.cancelled.then(|| "is cancelled".to_owned());
-        let dropped = wanted.exclusion_reason(&name, location).or(cancelled);
+        let dropped = exclusion_reason(query, &name, location).or(cancelled);
         let ip: Option<IpAddr> = self.ip.and_then(|ip| ip.parse().ok());
         Instance {
             id: Some(self.number.to_string()),
