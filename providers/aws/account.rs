@@ -37,8 +37,6 @@ pub(super) struct Account {
     pub(super) shared: SdkConfig,
     /// The regions to search; at least one.
     pub(super) regions: Vec<String>,
-    /// Where the default region was found, such as `AWS_REGION`; `None` if the query sets `region`.
-    pub(super) origin: Option<&'static str>,
     role: Option<Role>,
     current: Mutex<Current>,
 }
@@ -58,11 +56,13 @@ impl Account {
         let transport = Transport::open(lookup);
         let pair = key_pair(lookup).await?;
         let config = config(&transport);
-        let (mut regions, mut origin) = (settings.regions.clone(), None);
+        let mut regions = settings.regions.clone();
         if regions.is_empty() {
-            let (region, found_in) = default_region::find(&transport, &config).await?;
+            let (region, origin) = default_region::find(&transport, &config).await?;
+            lookup
+                .io
+                .searched(&format!("region {region} (from {origin})"));
             regions.push(region);
-            origin = Some(found_in);
         }
         let first = regions.first().map_or("", String::as_str);
         let shared = match lookup.io.environment() {
@@ -75,7 +75,6 @@ impl Account {
             transport,
             shared,
             regions,
-            origin,
             role,
             current: Mutex::new(Current {
                 credentials,

@@ -75,10 +75,6 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         settings.states = &["pending", "running", "stopping", "stopped"];
     }
     let account = Account::open(&settings, lookup).await?;
-    if let Some(origin) = account.origin {
-        let place = format!("region {} (from {origin})", account.regions.join(", "));
-        lookup.io.searched(&place);
-    }
     if settings.service == Service::Ec2 && lookup.io.environment().value(task::VARIABLE).is_some() {
         let hint = "EC2 instances were searched, and `service=ecs` searches tasks";
         lookup.io.hint(hint);

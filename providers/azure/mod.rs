@@ -36,7 +36,6 @@ use crate::{ADDRESS_KEYS, About, Definition, HTTP_KEYS, Kind, Lookup, Pace, Reso
 use keys::{Settings, Wanted};
 use machines::ScaleSet;
 use session::Session;
-use subscriptions::Subscriptions;
 
 const NAME: &str = "azure";
 
@@ -63,12 +62,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         settings.states.clear();
     }
     let session = Session::open(lookup, settings.cloud);
-    let Subscriptions { ids, origin } = subscriptions::find(&session.rest().await?).await?;
-    if let Some(origin) = origin {
-        lookup
-            .io
-            .searched(&format!("subscription {} (from {origin})", ids.join(", ")));
-    }
+    let ids = subscriptions::find(&session.rest().await?).await?;
     // Log in first, so that bad credentials give one error and not one per subscription.
     session.log_in().await?;
     if let [only] = ids.as_slice() {

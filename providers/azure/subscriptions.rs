@@ -15,16 +15,8 @@ const FIND: &str = "find the subscription";
 /// The environment variable that go-discover reads.
 const VARIABLE: &str = "ARM_SUBSCRIPTION_ID";
 
-/// The subscriptions to search.
-#[derive(Debug)]
-pub(super) struct Subscriptions {
-    pub(super) ids: Vec<String>,
-    /// Where the subscription ids were found, such as an environment variable. Shown to the user.
-    /// `None` if the query sets them.
-    pub(super) origin: Option<&'static str>,
-}
-
-pub(super) async fn find(rest: &Rest<'_>) -> Result<Subscriptions, ResolveError> {
+/// Returns the subscriptions to search.
+pub(super) async fn find(rest: &Rest<'_>) -> Result<Vec<String>, ResolveError> {
     let lookup: Lookup<'_> = rest.lookup();
     let given = lookup.value("subscription_id");
     let (list, origin) = match (given, lookup.query.value("subscription_id")) {
@@ -43,8 +35,12 @@ pub(super) async fn find(rest: &Rest<'_>) -> Result<Subscriptions, ResolveError>
         rest.error(kind, FIND)
             .with("cause", &format!("{source} {why}"))
     })?;
-    let ids = items(&list).map(str::to_owned).collect();
-    Ok(Subscriptions { ids, origin })
+    let ids: Vec<String> = items(&list).map(str::to_owned).collect();
+    if let Some(origin) = origin {
+        let place = format!("subscription {} (from {origin})", ids.join(", "));
+        lookup.io.searched(&place);
+    }
+    Ok(ids)
 }
 
 /// The subscription that the machine belongs to.

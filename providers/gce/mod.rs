@@ -67,12 +67,6 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         settings.states.clear();
     }
     let session = Session::open(lookup).await?;
-    let project = session.project();
-    if let Some(origin) = project.origin {
-        lookup
-            .io
-            .searched(&format!("project {} (from {origin})", project.id));
-    }
     let members = match &settings.group {
         Some(group) => Some(groups::members(&session, group, &settings, seen).await?),
         None => None,

@@ -18,39 +18,25 @@ const VARIABLE: &str = "GOOGLE_CLOUD_PROJECT";
 /// or credentials file. The server normally responds within milliseconds.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Project {
-    pub(super) id: String,
-    /// Where the project id was found, such as the credentials file. Shown to the user. `None` if
-    /// the query sets it.
-    pub(super) origin: Option<&'static str>,
-}
-
-pub(super) async fn find(rest: &Rest<'_>, source: &Source) -> Result<Project, ResolveError> {
+pub(super) async fn find(rest: &Rest<'_>, source: &Source) -> Result<String, ResolveError> {
     let lookup = rest.lookup();
     if let Some(id) = lookup.query.value("project_name") {
-        return Ok(Project {
-            id: id.to_owned(),
-            origin: None,
-        });
+        return Ok(id.to_owned());
     }
-    let make = |id, origin| Project {
-        id,
-        origin: Some(origin),
-    };
-    let variable = lookup.io.environment().value(VARIABLE);
-    let fallback = match (variable, source.project()) {
+    let fallback = match (lookup.io.environment().value(VARIABLE), source.project()) {
         // If the access token comes from the metadata server, take the project id only from there
         // too. A fallback would not help, because the lookup fails without that server.
         _ if matches!(source, Source::Machine) => None,
-        (Some(id), _) => Some(make(id, VARIABLE)),
-        (None, Some(id)) => Some(make(id.to_owned(), "the credentials file")),
-        (None, None) => None,
+        (Some(id), _) => Some((id, VARIABLE)),
+        (None, id) => id.map(|id| (id.to_owned(), "the credentials file")),
     };
-    let Some(fallback) = fallback else {
-        let id = metadata::project(rest).await?;
-        return Ok(make(id, "the machine"));
+    let (id, origin) = match fallback {
+        None => (metadata::project(rest).await?, "the machine"),
+        Some(fallback) => {
+            let machine = metadata::project(&rest.clone().within(METADATA_TIMEOUT)).await;
+            machine.map_or(fallback, |id| (id, "the machine"))
+        }
     };
-    let machine = metadata::project(&rest.clone().within(METADATA_TIMEOUT)).await;
-    Ok(machine.map_or(fallback, |id| make(id, "the machine")))
+    lookup.io.searched(&format!("project {id} (from {origin})"));
+    Ok(id)
 }

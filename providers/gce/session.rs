@@ -9,7 +9,7 @@ use tokio::sync::Mutex;
 use crate::{Call, Kind, Lookup, Reply, ResolveError, Rest, Secret, judge_status};
 
 use super::credentials::Source;
-use super::project::{self, Project};
+use super::project;
 use super::sdk::LOOKUP_SCOPE;
 
 /// The default URL of the API.
@@ -21,7 +21,7 @@ pub(super) struct Session<'a> {
     rest: Rest<'a>,
     source: Arc<Source>,
     token: Arc<Mutex<Token>>,
-    project: Project,
+    project: String,
     /// The lookup's deadline, as elapsed time on the clock of its [`crate::Io`].
     until: Duration,
 }
@@ -57,10 +57,6 @@ impl<'a> Session<'a> {
         &self.rest
     }
 
-    pub(super) const fn project(&self) -> &Project {
-        &self.project
-    }
-
     /// Returns a clone with a shorter timeout. For example, `tenths(9)` allows 90% of the remaining
     /// time.
     pub(super) fn tenths(&self, tenths: u32) -> Self {
@@ -76,7 +72,7 @@ impl<'a> Session<'a> {
     pub(super) fn path(&self, rest: &str) -> String {
         format!(
             "compute/v1/projects/{}/{rest}",
-            crate::escape(&self.project.id)
+            crate::escape(&self.project)
         )
     }
 
