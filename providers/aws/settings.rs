@@ -9,8 +9,6 @@ use std::net::IpAddr;
 
 use crate::{Address, Query, QueryError};
 
-use super::NAME;
-
 /// Maximum length of a region name. The longest existing one has 16 characters.
 const REGION_CHARS_MAX: usize = 32;
 
@@ -80,7 +78,7 @@ impl Settings {
         let endpoint = query.value("endpoint").filter(|_| is_same);
         Ok(Self {
             service,
-            regions: regions(Some(region), endpoint.is_none())?,
+            regions: regions(query, Some(region), endpoint.is_none())?,
             endpoint: endpoint.map(|url| url.trim_end_matches('/').to_owned()),
             tags: BTreeMap::new(),
             cluster: None,
@@ -103,7 +101,7 @@ impl Settings {
         let tags = tags(query)?;
         Ok(Self {
             service,
-            regions: regions(query.value("region"), endpoint.is_none())?,
+            regions: regions(query, query.value("region"), endpoint.is_none())?,
             endpoint: endpoint.map(|url| url.trim_end_matches('/').to_owned()),
             tags,
             cluster: text("ecs_cluster"),
@@ -119,14 +117,6 @@ impl Settings {
     }
 }
 
-fn invalid_value(key: &'static str, why: impl Into<String>) -> QueryError {
-    QueryError::Value {
-        provider: NAME,
-        key,
-        why: why.into(),
-    }
-}
-
 fn tags(query: &Query) -> Result<BTreeMap<String, String>, QueryError> {
     let mut tags = BTreeMap::new();
     // An empty list is refused too: a template that leaves it so would find other clusters.
@@ -138,7 +128,7 @@ fn tags(query: &Query) -> Result<BTreeMap<String, String>, QueryError> {
             .split_once('=')
             .filter(|(key, _)| !key.trim().is_empty());
         let (key, value) = pair.ok_or_else(|| {
-            invalid_value(
+            query.refusal(
                 "tags",
                 "must be a list such as `\"role=server,cluster=prod\"`",
             )
@@ -147,7 +137,7 @@ fn tags(query: &Query) -> Result<BTreeMap<String, String>, QueryError> {
             .insert(key.trim().to_owned(), value.trim().to_owned())
             .is_some()
         {
-            return Err(invalid_value("tags", "has a key twice"));
+            return Err(query.refusal("tags", "has a key twice"));
         }
     }
     let keys = ["tag_key", "tag_value"];
@@ -160,10 +150,10 @@ fn tags(query: &Query) -> Result<BTreeMap<String, String>, QueryError> {
     }
     let key = query
         .value("tag_key")
-        .ok_or_else(|| invalid_value("tag_key", "is empty"))?;
+        .ok_or_else(|| query.refusal("tag_key", "is empty"))?;
     let value = query.value("tag_value").unwrap_or_default();
     if tags.insert(key.to_owned(), value.to_owned()).is_some() {
-        return Err(invalid_value("tags", "repeats the key in `tag_key`"));
+        return Err(query.refusal("tags", "repeats the key in `tag_key`"));
     }
     Ok(tags)
 }
@@ -172,23 +162,23 @@ fn service(query: &Query) -> Result<Service, QueryError> {
     let is_ecs = query.value("service") == Some("ecs");
     for key in ["ecs_cluster", "ecs_family", "ecs_service"] {
         if !is_ecs && query.value(key).is_some() {
-            return Err(invalid_value(key, "needs `service=ecs`"));
+            return Err(query.refusal(key, "needs `service=ecs`"));
         }
     }
     let has = |key| query.value(key).is_some();
     if has("ecs_service") && (has("ecs_family") || !has("ecs_cluster")) {
-        return Err(invalid_value(
+        return Err(query.refusal(
             "ecs_service",
             "needs `ecs_cluster`, and excludes `ecs_family`",
         ));
     }
     if is_ecs && has("instance_id") {
-        return Err(invalid_value("instance_id", "needs `service=ec2`"));
+        return Err(query.refusal("instance_id", "needs `service=ec2`"));
     }
     if is_ecs && query.value("addr_type") == Some("public_v4") {
         let reason =
             "cannot be `public_v4` with `service=ecs`: ECS does not report public IPv4 addresses";
-        return Err(invalid_value("addr_type", reason));
+        return Err(query.refusal("addr_type", reason));
     }
     Ok(if is_ecs { Service::Ecs } else { Service::Ec2 })
 }
@@ -199,15 +189,13 @@ fn check_pair(query: &Query) -> Result<(), QueryError> {
     let has_secret = has("secret_access_key") || has("secret_access_key_file");
     let has_token = has("session_token") || has("session_token_file");
     match (has("access_key_id"), has_secret) {
-        (true, false) => Err(invalid_value(
-            "secret_access_key",
-            "is required with `access_key_id`",
-        )),
-        (false, true) => Err(invalid_value(
-            "access_key_id",
-            "is required with `secret_access_key`",
-        )),
-        (false, false) if has_token => Err(invalid_value(
+        (true, false) => {
+            Err(query.refusal("secret_access_key", "is required with `access_key_id`"))
+        }
+        (false, true) => {
+            Err(query.refusal("access_key_id", "is required with `secret_access_key`"))
+        }
+        (false, false) if has_token => Err(query.refusal(
             "session_token",
             "needs `access_key_id` and `secret_access_key`",
         )),
@@ -219,7 +207,7 @@ fn role(query: &Query) -> Result<Option<Role>, QueryError> {
     let Some(arn) = query.value("role_arn") else {
         let mut dependent = ["external_id", "session_name"].into_iter();
         return match dependent.find(|key| query.value(key).is_some()) {
-            Some(key) => Err(invalid_value(key, "needs `role_arn`")),
+            Some(key) => Err(query.refusal(key, "needs `role_arn`")),
             None => Ok(None),
         };
     };
@@ -231,19 +219,17 @@ fn role(query: &Query) -> Result<Option<Role>, QueryError> {
     }))
 }
 
-fn regions(list: Option<&str>, is_amazon: bool) -> Result<Vec<String>, QueryError> {
+fn regions(query: &Query, list: Option<&str>, is_amazon: bool) -> Result<Vec<String>, QueryError> {
     let mut regions: Vec<String> = Vec::new();
     for region in list.into_iter().flat_map(|list| list.split(',')) {
-        let region = check_region(region.trim(), is_amazon)?;
+        let region = region.trim().to_owned();
+        check_region(&region, is_amazon).map_err(|why| query.refusal("region", why))?;
         if !regions.contains(&region) {
             regions.push(region);
         }
     }
     if regions.len() > REGIONS_MAX {
-        return Err(invalid_value(
-            "region",
-            format!("has more than {REGIONS_MAX} regions"),
-        ));
+        return Err(query.refusal("region", format!("has more than {REGIONS_MAX} regions")));
     }
     Ok(regions)
 }
@@ -253,35 +239,35 @@ fn regions(list: Option<&str>, is_amazon: bool) -> Result<Vec<String>, QueryErro
 /// If `is_amazon` is set, also rejects zone names such as `eu-west-1a` and `us-west-2-lax-1a`: a
 /// region name has nothing after its first number. Other EC2-compatible clouds are exempt, because
 /// they name regions freely.
-fn check_region(region: &str, is_amazon: bool) -> Result<String, QueryError> {
+fn check_region(region: &str, is_amazon: bool) -> Result<(), String> {
     let is_label = region.len() <= REGION_CHARS_MAX
         && region.starts_with(|c: char| c.is_ascii_alphabetic())
         && region
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || c == '-');
     if !is_label {
-        return Err(invalid_value(
-            "region",
-            "must contain only letters, digits and hyphens, such as `eu-west-1`; separate regions with commas",
-        ));
+        let reason = "must contain only letters, digits and hyphens, such as `eu-west-1`; separate regions with commas";
+        return Err(reason.to_owned());
     }
     if !is_amazon {
-        return Ok(region.to_owned());
+        return Ok(());
     }
     let is_digit = |c: char| c.is_ascii_digit();
     let number = region.find(is_digit);
     let parts = number.and_then(|at| region.split_at_checked(at));
     let Some((name, rest)) = parts.filter(|(name, _)| name.ends_with('-')) else {
-        let reason = format!("`{region}` does not end in a number as in `eu-west-1`");
-        return Err(invalid_value("region", reason));
+        return Err(format!(
+            "`{region}` does not end in a number as in `eu-west-1`"
+        ));
     };
     let zone = rest.trim_start_matches(is_digit);
     if zone.is_empty() {
-        return Ok(region.to_owned());
+        return Ok(());
     }
     let number = rest.strip_suffix(zone).unwrap_or(rest);
-    let reason = format!("`{region}` is a zone; its region is `{name}{number}`");
-    Err(invalid_value("region", reason))
+    Err(format!(
+        "`{region}` is a zone; its region is `{name}{number}`"
+    ))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use aws_smithy_async::time::TimeSource as _;
 use aws_smithy_runtime_api::client::identity::Identity;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, Url};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -30,10 +31,13 @@ const SERVICE: &str = "ecs";
 
 const FIND: &str = "find the endpoint";
 
-/// A page of ARNs.
-pub(super) trait List: DeserializeOwned {
-    /// The ARNs, and the token of the next page.
-    fn into_arns_and_token(self) -> (Vec<String>, Option<String>);
+/// A page of `ListClusters` or `ListTasks`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Page {
+    #[serde(rename = "clusterArns", alias = "taskArns")]
+    arns: Vec<String>,
+    next_token: Option<String>,
 }
 
 /// An ECS client for one region.
@@ -63,7 +67,7 @@ impl<'a> Api<'a> {
     }
 
     /// Reads every page of a list.
-    pub(super) async fn all<L: List>(
+    pub(super) async fn all(
         &self,
         operation: &'static str,
         mut input: Value,
@@ -75,12 +79,9 @@ impl<'a> Api<'a> {
             if let Some(input) = input.as_object_mut() {
                 input.insert("maxResults".to_owned(), json!(BATCH));
             }
-            let (names, next) = self
-                .request::<L>(operation, &input)
-                .await?
-                .into_arns_and_token();
-            found.extend(names);
-            let Some(next) = next.filter(|next| !next.is_empty()) else {
+            let page: Page = self.request(operation, &input).await?;
+            found.extend(page.arns);
+            let Some(next) = page.next_token.filter(|next| !next.is_empty()) else {
                 return Ok(found);
             };
             pages.turn(&next)?;

@@ -8,14 +8,13 @@
 mod api;
 mod tasks;
 
-use serde::Deserialize;
 use serde_json::json;
 
 use crate::{Instance, Kind, ResolveError, Seen};
 
 use super::search::RegionSearch;
 use super::settings::Settings;
-use api::{Api, List};
+use api::Api;
 pub(super) use tasks::OPERATION as DESCRIBE;
 
 /// The API's limit on ARNs per page, and on tasks per `DescribeTasks` call.
@@ -23,32 +22,6 @@ const BATCH: usize = 100;
 
 const CLUSTERS: &str = "ListClusters";
 const TASKS: &str = "ListTasks";
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Clusters {
-    cluster_arns: Vec<String>,
-    next_token: Option<String>,
-}
-
-impl List for Clusters {
-    fn into_arns_and_token(self) -> (Vec<String>, Option<String>) {
-        (self.cluster_arns, self.next_token)
-    }
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Tasks {
-    task_arns: Vec<String>,
-    next_token: Option<String>,
-}
-
-impl List for Tasks {
-    fn into_arns_and_token(self) -> (Vec<String>, Option<String>) {
-        (self.task_arns, self.next_token)
-    }
-}
 
 /// Adds the tasks of one region.
 pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
@@ -58,7 +31,7 @@ pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<()
     if let Some(name) = &settings.cluster {
         return cluster(&api, name, settings, seen).await;
     }
-    let names = api.all::<Clusters>(CLUSTERS, json!({})).await?;
+    let names = api.all(CLUSTERS, json!({})).await?;
     let mut left = u32::try_from(names.len()).unwrap_or(u32::MAX);
     for name in &names {
         let share = api.share(left);
@@ -100,7 +73,7 @@ async fn cluster(
             wanted.insert(field.to_owned(), json!(value));
         }
     }
-    let arns = api.all::<Tasks>(TASKS, wanted).await?;
+    let arns = api.all(TASKS, wanted).await?;
     let arns: Vec<&str> = arns.iter().map(String::as_str).collect();
     add_tasks(api, name, &arns, settings, seen).await
 }
