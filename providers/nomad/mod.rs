@@ -104,8 +104,6 @@ fn check_address(text: &str) -> Result<(), String> {
 
 impl Registration {
     fn instance(self, tag: Option<&str>) -> Instance {
-        let tags = self.tags.unwrap_or_default();
-        let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
         let address = match self.address.parse() {
             Ok(ip) => Address::of(ip),
             Err(_name) => Address::name(&self.address),
@@ -115,10 +113,9 @@ impl Registration {
             zone: self.datacenter,
             name: self.job_id,
             port: Some(self.port).filter(|port| *port > 0),
-            tags: tags.into_iter().map(|tag| (tag, String::new())).collect(),
             addresses: vec![address],
-            dropped: (!has_tag).then(|| "lacks the tag".to_owned()),
             ..Instance::from_call(OPERATION)
         }
+        .with_plain_tags(self.tags.unwrap_or_default(), tag)
     }
 }

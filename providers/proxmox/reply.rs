@@ -107,20 +107,14 @@ impl Guest {
     pub(super) fn instance(self, tag: &str) -> Instance {
         let tags = self.tags.unwrap_or_default();
         let tags = tags.split([';', ',', ' ']).filter(|tag| !tag.is_empty());
-        let tags: Vec<String> = tags.map(str::to_owned).collect();
-        let dropped = if tags.iter().any(|found| found == tag) {
-            (self.template == Some(1)).then(|| "is a template".to_owned())
-        } else {
-            Some("lacks the tag".to_owned())
-        };
         Instance {
             id: Some(self.id),
             zone: Some(self.node),
             name: self.name,
-            tags: tags.into_iter().map(|tag| (tag, String::new())).collect(),
-            dropped,
+            dropped: (self.template == Some(1)).then(|| "is a template".to_owned()),
             ..Instance::from_call(GUESTS)
         }
+        .with_plain_tags(tags.map(str::to_owned).collect(), Some(tag))
         .kept_if_running(self.status, &STATES)
     }
 }

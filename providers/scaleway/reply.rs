@@ -88,9 +88,6 @@ impl Server {
 
     /// Converts to an [`Instance`], marked as excluded if it is not running or lacks the tag.
     pub(super) fn instance(self, tag: Option<&str>, addresses: &[Ip]) -> Instance {
-        let tags = self.tags.unwrap_or_default();
-        let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
-        let dropped = (!has_tag).then(|| "lacks the tag".to_owned());
         let mut found: Vec<Address> = self.private_ip.map(Address::private).into_iter().collect();
         for (index, nic) in self.private_nics.into_iter().flatten().enumerate() {
             let own = addresses.iter().filter(|ip| ip.belongs_to(&nic.id));
@@ -106,11 +103,10 @@ impl Server {
             id: Some(self.id),
             zone: self.zone,
             name: self.name,
-            tags: tags.into_iter().map(|tag| (tag, String::new())).collect(),
             addresses: found,
-            dropped,
             ..Instance::from_call(SERVERS)
         }
+        .with_plain_tags(self.tags.unwrap_or_default(), tag)
         .kept_if_running(self.state, &STATES)
     }
 }

@@ -71,20 +71,13 @@ impl Machine {
     /// not match `tag` and `region`. The request already had these filters, but the API silently
     /// ignores filters that it does not know.
     pub(super) fn instance(self, call: &'static str, [tag, region]: [Option<&str>; 2]) -> Instance {
-        let tags = self.tags.unwrap_or_default();
-        let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
         let state = match self.power_status {
             // An instance is switched off until it is installed.
             Some(state) if state == "running" || self.status.as_deref() != Some("pending") => state,
             _ => self.status.unwrap_or_else(|| "unknown".to_owned()),
         };
-        let dropped = if !has_tag {
-            Some("lacks the tag".to_owned())
-        } else if region.is_some_and(|region| region != self.region) {
-            Some(format!("is in the region {}", self.region))
-        } else {
-            None
-        };
+        let is_elsewhere = region.is_some_and(|region| region != self.region);
+        let dropped = is_elsewhere.then(|| format!("is in the region {}", self.region));
         // An instance without a public address has 0.0.0.0.
         let parse = |text: Option<String>| text.filter(|text| text != "0.0.0.0")?.parse().ok();
         let private = parse(self.internal_ip).map(Address::private);
@@ -94,11 +87,11 @@ impl Machine {
             id: Some(self.id),
             zone: Some(self.region),
             name: self.label,
-            tags: tags.into_iter().map(|tag| (tag, String::new())).collect(),
             addresses: private.into_iter().chain(public).collect(),
             dropped,
             ..Instance::from_call(call)
         }
+        .with_plain_tags(self.tags.unwrap_or_default(), tag)
         .kept_if_running(state, &STATES)
     }
 }

@@ -74,6 +74,15 @@ impl Instance {
         self
     }
 
+    /// Sets tags that have no values, and drops the instance if `wanted` is not among them.
+    pub(crate) fn with_plain_tags(mut self, tags: Vec<String>, wanted: Option<&str>) -> Self {
+        self.tags = tags.into_iter().map(|tag| (tag, String::new())).collect();
+        if wanted.is_some_and(|tag| !self.tags.contains_key(tag)) {
+            return self.drop_because("lacks the tag");
+        }
+        self
+    }
+
     /// The instance's name in messages: the id, or else the name, or else the first address.
     pub fn label(&self) -> String {
         let first = self
