@@ -7,7 +7,6 @@ use std::time::SystemTime;
 
 use data_encoding::HEXLOWER;
 use reqwest::Url;
-use reqwest::header::HeaderValue;
 
 use crate::common::auth::{self, Signer, hmac_sha256, sha256};
 use crate::common::io::Request;
@@ -69,9 +68,7 @@ impl Signer for Acs3 {
         headers.push(("authorization", &auth_header));
         // Skip `host`, which the HTTP client sets.
         for (name, value) in headers.into_iter().skip(1) {
-            if let Ok(value) = HeaderValue::from_str(value) {
-                request.headers.insert(name, value);
-            }
+            request.set_header(name, value);
         }
     }
 }

@@ -4,7 +4,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use reqwest::header::{AUTHORIZATION, HeaderValue};
 
 use crate::Secret;
 use crate::common::auth::{Signer, hmac_sha256};
@@ -35,8 +34,6 @@ impl Signer for Exo2 {
     fn sign(&self, request: &mut Request, now: SystemTime) {
         let expires = now.duration_since(UNIX_EPOCH).unwrap_or_default() + VALIDITY;
         let header = self.authorization(request.url.path(), expires.as_secs());
-        if let Ok(value) = HeaderValue::from_str(&header) {
-            request.headers.insert(AUTHORIZATION, value);
-        }
+        request.set_header("authorization", &header);
     }
 }

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
+use reqwest::header::CONTENT_TYPE;
 use ring::rand::SystemRandom;
 use ring::rsa::KeyPair;
 use ring::{digest, signature};
@@ -72,13 +72,10 @@ impl Signer for Rsa {
             names.join(" "),
             self.signature(&lines.join("\n")),
         );
-        let added = signed
-            .iter()
-            .filter(|(name, _)| ["date", "x-content-sha256"].contains(name));
-        let added = added.map(|(name, value)| (HeaderName::from_static(name), value));
-        for (name, value) in added.chain([(AUTHORIZATION, &auth_header)]) {
-            if let Ok(value) = HeaderValue::from_str(value) {
-                request.headers.insert(name, value);
+        request.set_header("authorization", &auth_header);
+        for (name, value) in &signed {
+            if ["date", "x-content-sha256"].contains(name) {
+                request.set_header(name, value);
             }
         }
     }

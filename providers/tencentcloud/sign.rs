@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use data_encoding::HEXLOWER;
-use reqwest::header::{CONTENT_TYPE, HeaderValue};
+use reqwest::header::CONTENT_TYPE;
 
 use crate::common::auth::{self, Signer, hmac_sha256, sha256};
 use crate::common::io::Request;
@@ -31,18 +31,13 @@ impl Signer for Tc3 {
         let auth_header = authorization(pair, [action.service, kind, &host], &request.body, now);
         let since = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
         let seconds = since.as_secs().to_string();
-        let token = pair.token.as_ref().map(crate::Secret::reveal);
-        for (name, value) in [
-            ("authorization", Some(auth_header.as_str())),
-            ("x-tc-action", Some(action.name)),
-            ("x-tc-region", Some(region)),
-            ("x-tc-timestamp", Some(&seconds)),
-            ("x-tc-token", token),
-            ("x-tc-version", Some(action.version)),
-        ] {
-            if let Some(value) = value.and_then(|value| HeaderValue::from_str(value).ok()) {
-                request.headers.insert(name, value);
-            }
+        request.set_header("authorization", &auth_header);
+        request.set_header("x-tc-action", action.name);
+        request.set_header("x-tc-region", region);
+        request.set_header("x-tc-timestamp", &seconds);
+        request.set_header("x-tc-version", action.version);
+        if let Some(token) = &pair.token {
+            request.set_header("x-tc-token", token.reveal());
         }
     }
 }

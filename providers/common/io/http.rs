@@ -6,7 +6,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use reqwest::header::HeaderMap;
+use reqwest::header::{HeaderMap, HeaderValue};
 use reqwest::{Method, Url};
 use serde_json::Value;
 
@@ -35,6 +35,15 @@ pub struct Request {
     pub body_bytes_max: usize,
     /// Proxy and certificates.
     pub route: Arc<Route>,
+}
+
+impl Request {
+    /// Sets a header, unless the value has characters that a header cannot hold.
+    pub(crate) fn set_header(&mut self, name: &'static str, value: &str) {
+        if let Ok(value) = HeaderValue::from_str(value) {
+            self.headers.insert(name, value);
+        }
+    }
 }
 
 impl fmt::Debug for Request {
