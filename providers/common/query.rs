@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::common::grammar::{self, GrammarError, Pairs, Sanitized};
+use crate::common::grammar::{self, GrammarError, Pairs, sanitized, sanitized_name};
 use crate::common::keys::{Key, Keys, Need, nearest};
 use crate::common::redaction;
 
@@ -26,7 +26,7 @@ pub enum QueryError {
     #[error("no `provider=` in the query")]
     NoProvider,
     /// There is no provider of this name in this build.
-    #[error("unknown provider `{}`; {}", Sanitized::name(name), hint(valid))]
+    #[error("unknown provider `{}`; {}", sanitized_name(name), hint(valid))]
     UnknownProvider {
         /// The given name.
         name: String,
@@ -42,7 +42,7 @@ pub enum QueryError {
         instead: &'static str,
     },
     /// The provider has no such key.
-    #[error("{provider} takes no key `{}`; {}", Sanitized::name(key), hint(valid))]
+    #[error("{provider} takes no key `{}`; {}", sanitized_name(key), hint(valid))]
     UnknownKey {
         /// The provider.
         provider: &'static str,
@@ -60,7 +60,7 @@ pub enum QueryError {
         key: &'static str,
     },
     /// A value is invalid.
-    #[error("{provider}: `{key}` {}", Sanitized::new(why, REASON_CHARS_MAX))]
+    #[error("{provider}: `{key}` {}", sanitized(why, REASON_CHARS_MAX))]
     Value {
         /// The provider.
         provider: &'static str,

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::{Gap, Host, Phase};
 use crate::ResolveError;
-use crate::common::grammar::Sanitized;
+use crate::common::grammar::sanitized;
 
 /// Maximum length of an instance's id or description in a message, in characters. AWS and Azure ids
 /// can be 200 characters long.
@@ -232,7 +232,7 @@ const fn is_private(ip: IpAddr) -> bool {
 
 /// Truncates untrusted text, such as a name from a vendor's API, to one line for use in a message.
 pub(super) fn shown(text: &str) -> String {
-    Sanitized::new(text, LABEL_CHARS_MAX).to_string()
+    sanitized(text, LABEL_CHARS_MAX)
 }
 
 /// Collects the instances and errors that a provider reports while a lookup runs.

@@ -105,7 +105,7 @@ impl fmt::Display for Mistake {
                 f.write_str("a word without `=`; a value with spaces needs double quotes")
             }
             Self::MissingEquals { key, .. } => {
-                let key = Sanitized::name(key);
+                let key = sanitized_name(key);
                 write!(
                     f,
                     "`{key}` has no `=`; a value with spaces needs double quotes"
@@ -115,7 +115,7 @@ impl fmt::Display for Mistake {
                 f.write_str("a word and `=` without a value; an empty one is written as \"\"")
             }
             Self::MissingValue { key, .. } => {
-                let key = Sanitized::name(key);
+                let key = sanitized_name(key);
                 write!(f, "`{key}=` has no value; an empty one is written as \"\"")
             }
             Self::DuplicateKey { key } if TAG_KEYS.contains(&key.as_str()) => write!(
@@ -123,19 +123,19 @@ impl fmt::Display for Mistake {
                 "`{key}` is given twice; a query takes one tag, and `network=` narrows it to one \
                  VPC or range of addresses"
             ),
-            Self::DuplicateKey { key } => write!(f, "`{}` is given twice", Sanitized::name(key)),
+            Self::DuplicateKey { key } => write!(f, "`{}` is given twice", sanitized_name(key)),
             Self::BadValue { key, why } => {
-                write!(f, "the value of `{}`: {why}", Sanitized::name(key))
+                write!(f, "the value of `{}`: {why}", sanitized_name(key))
             }
             Self::BareEquals { after } => {
-                let after = Sanitized::name(after);
+                let after = sanitized_name(after);
                 write!(
                     f,
                     "unexpected `=` after `{after}`; a value with `=` needs double quotes"
                 )
             }
             Self::BadKey { after, why } => {
-                write!(f, "the key after `{}`: {why}", Sanitized::name(after))
+                write!(f, "the key after `{}`: {why}", sanitized_name(after))
             }
             Self::TooLong { bytes } => {
                 write!(
@@ -148,35 +148,21 @@ impl fmt::Display for Mistake {
     }
 }
 
-/// Displays an untrusted string safely: truncated, and without line breaks or Unicode bidirectional
-/// controls.
-pub(crate) struct Sanitized<'a> {
-    text: &'a str,
-    chars_max: usize,
-}
-
-impl<'a> Sanitized<'a> {
-    /// Shows at most this many characters.
-    pub(crate) const fn new(text: &'a str, chars_max: usize) -> Self {
-        Self { text, chars_max }
-    }
-
-    /// Wraps a provider or key name so that it can be printed safely in an error message.
-    pub(crate) const fn name(text: &'a str) -> Self {
-        Self::new(text, NAME_CHARS_MAX)
+/// Prepares untrusted text for a message: removes line breaks and other controls, Unicode's
+/// bidirectional ones included, and shortens it to `chars_max` characters and an ellipsis.
+pub(crate) fn sanitized(text: &str, chars_max: usize) -> String {
+    let mut plain = text.chars().filter(|c| is_plain(*c));
+    let kept: String = plain.by_ref().take(chars_max).collect();
+    if plain.next().is_some() {
+        kept + "..."
+    } else {
+        kept
     }
 }
 
-impl fmt::Display for Sanitized<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut plain = self.text.chars().filter(|c| is_plain(*c));
-        let mut kept = plain.by_ref().take(self.chars_max);
-        kept.try_for_each(|c| fmt::Write::write_char(f, c))?;
-        match plain.next() {
-            Some(_) => f.write_str("..."),
-            None => Ok(()),
-        }
-    }
+/// Prepares the name of a key or provider for a message.
+pub(crate) fn sanitized_name(name: &str) -> String {
+    sanitized(name, NAME_CHARS_MAX)
 }
 
 /// The first syntax error in a config string. The message may quote keys, but never values.

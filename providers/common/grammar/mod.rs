@@ -14,8 +14,8 @@ mod quoted;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use error::Sanitized;
 pub use error::{Broken, GrammarError, Mistake};
+pub(crate) use error::{sanitized, sanitized_name};
 pub(crate) use picture::{MASK, visible};
 pub use picture::{Picture, is_plain};
 

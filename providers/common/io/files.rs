@@ -11,7 +11,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::io::AsyncReadExt as _;
 
 use super::BoxFuture;
-use crate::common::grammar::Sanitized;
+use crate::common::grammar::sanitized;
 
 /// Maximum length of a path in an error message, in characters. The longest Linux file name (255
 /// bytes) still fits.
@@ -28,7 +28,7 @@ pub struct File {
 
 /// Formats a path for a one-line error message. File names may contain line breaks and the like.
 fn display_path(path: &Path) -> String {
-    Sanitized::new(&path.to_string_lossy(), PATH_CHARS_MAX).to_string()
+    sanitized(&path.to_string_lossy(), PATH_CHARS_MAX)
 }
 
 /// Why a file could not be read.
