@@ -8,8 +8,9 @@
 use std::net::IpAddr;
 
 use super::{NAME, keys, login};
+use crate::common::names;
 use crate::{
-    Address, DnsError, Instance, Kind, Lookup, Question, RecordData, RecordKind, ResolveError, Seen,
+    Address, DnsError, Instance, Kind, Lookup, Record, RecordData, RecordKind, ResolveError, Seen,
 };
 
 const OPERATION: &str = "look up the service";
@@ -52,9 +53,9 @@ pub(super) async fn service(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), R
         return Ok(());
     };
     let name = format!("_{port}._tcp.{name}");
-    let records = ask(lookup, &name, RecordKind::Srv).await;
+    let records = names::ask(lookup, &format!("{name}."), RecordKind::Srv).await;
     for record in records.map_err(|error| failed(&name, error))? {
-        let RecordData::Srv { port, target, .. } = record else {
+        let RecordData::Srv { port, target, .. } = record.data else {
             continue;
         };
         match addresses(lookup, &target).await {
@@ -81,14 +82,11 @@ async fn addresses(lookup: Lookup<'_>, name: &str) -> Result<Vec<IpAddr>, Resolv
         if !found.is_empty() && !is_chosen {
             break;
         }
-        match ask(lookup, name, kind).await {
-            Ok(records) => found.extend(records.iter().filter_map(|record| match record {
-                RecordData::Address(ip) => Some(*ip),
-                _ => None,
-            })),
-            Err(error @ (DnsError::NoAddress { .. } | DnsError::NoName { .. })) => {
-                last = Some(error);
-            }
+        // The trailing dot makes the name absolute. Without it, the resolver would send four more
+        // queries to try the pod's DNS search domains.
+        match names::ask(lookup, &format!("{name}."), kind).await {
+            Ok(records) => found.extend(records.iter().filter_map(Record::ip)),
+            Err(error) if error.is_absence() => last = Some(error),
             Err(error) => return Err(failed(name, error)),
         }
     }
@@ -97,22 +95,6 @@ async fn addresses(lookup: Lookup<'_>, name: &str) -> Result<Vec<IpAddr>, Resolv
         Some(error) if found.is_empty() => Err(failed(name, error)),
         _ => Ok(found),
     }
-}
-
-async fn ask(
-    lookup: Lookup<'_>,
-    name: &str,
-    kind: RecordKind,
-) -> Result<Vec<RecordData>, DnsError> {
-    let question = Question {
-        // The trailing dot makes the name absolute. Without it, the resolver would send four more
-        // queries to try the pod's DNS search domains.
-        name: format!("{name}."),
-        kind,
-        server: None,
-    };
-    let records = lookup.io.dns().ask(question).await?;
-    Ok(records.into_iter().map(|record| record.data).collect())
 }
 
 async fn namespace(lookup: Lookup<'_>) -> Result<String, ResolveError> {

@@ -50,7 +50,7 @@ impl Known {
 
 impl Record {
     /// The address in the record, if it has one.
-    const fn ip(&self) -> Option<IpAddr> {
+    pub(crate) const fn ip(&self) -> Option<IpAddr> {
         match self.data {
             RecordData::Address(ip) => Some(ip),
             _ => None,
