@@ -7,7 +7,7 @@ use quorate_backup::Location;
 use super::GossipKey;
 
 /// The block `backup`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BackupConfig {
     pub(crate) url: Option<Location>,
     pub interval: Duration,
@@ -42,20 +42,5 @@ impl BackupConfig {
     /// Where backups go. New servers restore from the first place.
     pub fn locations(&self) -> impl Iterator<Item = &Location> {
         self.url.iter().chain(&self.of_consul.0)
-    }
-}
-
-impl Default for BackupConfig {
-    fn default() -> Self {
-        Self {
-            url: None,
-            interval: Duration::from_hours(1),
-            retain: 30,
-            key: None,
-            old_keys: Vec::new(),
-            restore_at_bootstrap: None,
-            of_consul: Destinations::default(),
-            ignored: Vec::new(),
-        }
     }
 }

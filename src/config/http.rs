@@ -63,7 +63,7 @@ pub struct UnixSockets {
 }
 
 /// The limits and access restrictions of the HTTP API. Each field is a setting.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HttpConfig {
     /// Headers that are added to every response.
     pub response_headers: BTreeMap<String, String>,
@@ -92,25 +92,4 @@ pub struct HttpConfig {
     pub discovery_max_stale: Duration,
     /// Whether profiles are served at `/debug/pprof/`.
     pub enable_debug: bool,
-}
-
-impl Default for HttpConfig {
-    /// The same defaults that `SETTINGS` declares.
-    fn default() -> Self {
-        Self {
-            response_headers: BTreeMap::new(),
-            block_endpoints: Vec::new(),
-            allow_write_from: Vec::new(),
-            allowed_hosts: Vec::new(),
-            use_cache: true,
-            max_conns_per_client: 200,
-            handshake_within: Duration::from_secs(5),
-            max_value_bytes: 512 << 10,
-            max_txn_bytes: 512 << 10,
-            default_wait: Duration::from_mins(5),
-            max_wait: Duration::from_mins(10),
-            discovery_max_stale: Duration::ZERO,
-            enable_debug: false,
-        }
-    }
 }

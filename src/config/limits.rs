@@ -10,7 +10,7 @@ use quorate_base::telemetry::{AuditSink, Rotation};
 use super::macros::words;
 
 /// `limits.rpc_rate` and `limits.request_limits`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RateConfig {
     pub rpc_rate: Option<Rate>,
     pub rpc_max_burst: u32,
@@ -19,21 +19,11 @@ pub struct RateConfig {
     pub write_rate: Option<Rate>,
 }
 
-impl Default for RateConfig {
-    fn default() -> Self {
-        Self {
-            rpc_rate: None,
-            rpc_max_burst: 1_000,
-            mode: RateMode::Disabled,
-            read_rate: None,
-            write_rate: None,
-        }
-    }
-}
-
 words! {
     /// What a server does with a request beyond `limits.request_limits`.
+    #[derive(Default)]
     RateMode {
+        #[default]
         Disabled = "disabled",
         /// Counts it, and answers it.
         Permissive = "permissive",

@@ -1,7 +1,7 @@
 //! The settings for sending metrics.
 
 /// Settings that control which metrics are reported, and where they are sent.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TelemetryConfig {
     /// Host and port of a statsd server.
     pub statsd: Option<String>,
@@ -17,20 +17,6 @@ pub struct TelemetryConfig {
     pub prefix_filter: Vec<String>,
     /// Whether metrics that match no filter are allowed.
     pub filter_default: bool,
-}
-
-impl Default for TelemetryConfig {
-    fn default() -> Self {
-        Self {
-            statsd: None,
-            dogstatsd: None,
-            dogstatsd_tags: Vec::new(),
-            metrics_prefix: "consul".to_owned(),
-            disable_hostname: false,
-            prefix_filter: Vec::new(),
-            filter_default: true,
-        }
-    }
 }
 
 impl TelemetryConfig {

@@ -6,6 +6,7 @@
 )]
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// Builds a test configuration from command-line flags of `quorate agent`.
 pub fn test_config(flags: &[&str]) -> crate::Config {
@@ -17,6 +18,13 @@ pub fn test_config(flags: &[&str]) -> crate::Config {
 /// Like `test_config`, for an in-memory server with random gossip and server ports.
 pub fn dev_config(flags: &[&str]) -> crate::Config {
     test_config(&[&["--dev", "--server-port=0", "--serf-lan-port=0"], flags].concat())
+}
+
+/// Returns the settings of a client that was given nothing but its name, address and directory.
+pub fn defaults() -> crate::Config {
+    static LOADED: LazyLock<crate::Config> =
+        LazyLock::new(|| test_config(&["--node=test", "--bind=127.0.0.1", "--data-dir=/"]));
+    LOADED.clone()
 }
 
 /// The fields of an enrolment rule, each with its text in the manual.

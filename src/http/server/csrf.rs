@@ -109,13 +109,15 @@ fn matches_host(origin: &[u8], host: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use quorate_config::testing::defaults;
+
     use super::*;
 
     fn is_refused(method: &Method, headers: &[(&'static str, &str)]) -> bool {
         let headers = headers
             .iter()
             .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-        reject_cross_origin(method, &headers.collect(), &HttpConfig::default()).is_err()
+        reject_cross_origin(method, &headers.collect(), &defaults().http).is_err()
     }
 
     #[test]
@@ -133,7 +135,7 @@ mod tests {
             let pairs = pairs.map(|(name, it)| (format!("Access-Control-Allow-{name}"), it.into()));
             let config = HttpConfig {
                 response_headers: pairs.into(),
-                ..HttpConfig::default()
+                ..defaults().http
             };
             let result = reject_cross_origin(&Method::PUT, &headers, &config);
             assert_eq!(result.is_ok(), is_allowed, "{origin} {methods}");
@@ -144,7 +146,7 @@ mod tests {
     fn browser_may_use_only_names_that_no_stranger_controls() {
         let config = HttpConfig {
             allowed_hosts: vec!["Proxy.example".to_owned()],
-            ..HttpConfig::default()
+            ..defaults().http
         };
         let is_allowed = |host: &str, other: header::HeaderName| {
             let headers = [(header::HOST, host), (other, "x")];

@@ -40,6 +40,7 @@ use quorate_base::types::{
     Announcement, AutopilotConfig, ClusterId, Coordinate, ListedWarning, Member, MemberStatus,
     NodeId, Role, SessionId,
 };
+use quorate_config::testing::defaults;
 use quorate_config::{HttpConfig, TelemetryConfig, UiConfig};
 use quorate_gossip::{KeyChange, KeyringReport};
 use quorate_services::Services;
@@ -110,7 +111,7 @@ impl Default for FakeNode {
             report: Mutex::new(quorate_autojoin::why::testing::waiting()),
             services: quorate_services::testing::idle("s1"),
             reports: watch::Sender::new(()),
-            http: HttpConfig::default(),
+            http: defaults().http,
             workers: Workers::default(),
             stale_ms: 3,
             is_full: Mutex::default(),
@@ -412,7 +413,7 @@ impl Node for FakeNode {
     }
 
     fn telemetry(&self) -> TelemetryConfig {
-        TelemetryConfig::default()
+        defaults().telemetry
     }
 
     fn keyring(&self, _change: Option<KeyChange>) -> BoxFuture<'_, KeyringReport> {

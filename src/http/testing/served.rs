@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quorate_config::HttpConfig;
+use quorate_config::testing::defaults;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -27,7 +28,7 @@ pub struct Served {
 
 /// Serves the API of a simulated agent.
 pub async fn serve_fake() -> Served {
-    serve_fake_with(HttpConfig::default()).await
+    serve_fake_with(defaults().http).await
 }
 
 /// Like [`serve_fake`], with custom API settings.

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use axum::http::Uri;
 use proptest::prelude::*;
-use quorate_config::HttpConfig;
+use quorate_config::testing::defaults;
 
 use crate::Consistency;
 use crate::server::request::{Params, decode_path, unprintable};
 
 fn read(query: &str, random: f64) -> Option<quorate_api::Options> {
     let uri: Uri = format!("/v1/kv/a?{query}").parse().unwrap();
-    let params = Params::new(&uri, &HttpConfig::default(), "/v1/kv/");
+    let params = Params::new(&uri, &defaults().http, "/v1/kv/");
     params.options(random).ok()
 }
 
@@ -43,7 +43,7 @@ proptest! {
     #[test]
     fn arbitrary_query_string_does_not_panic(query in "[ -~]{0,60}|[%=&+0-9a-fA-F]{0,60}", random: f64) {
         let Ok(uri) = format!("/v1/kv/a?{query}").parse::<Uri>() else { return Ok(()) };
-        let params = Params::new(&uri, &HttpConfig::default(), "/v1/kv/");
+        let params = Params::new(&uri, &defaults().http, "/v1/kv/");
         let _sorted = params.sorted();
         let _number = params.number("cas");
         if let Ok(read) = params.options(random) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use quorate_config::HttpConfig;
+use quorate_config::testing::defaults;
 
 use super::{get, send};
 use crate::Consistency;
@@ -15,7 +16,7 @@ use crate::testing::{Served, serve_fake, serve_fake_with};
 async fn blocked_path_covers_subpaths_and_encodings() {
     let served = serve_fake_with(HttpConfig {
         block_endpoints: vec!["/v1/agent/self".to_owned(), "/v1/kv/a".to_owned()],
-        ..HttpConfig::default()
+        ..defaults().http
     })
     .await;
     for (path, status) in [
@@ -34,7 +35,7 @@ async fn writes_are_limited_to_allowed_networks() {
     for (network, status) in [("127.0.0.0/8", 200), ("192.0.2.0/24", 403)] {
         let served = serve_fake_with(HttpConfig {
             allow_write_from: vec![network.parse().unwrap()],
-            ..HttpConfig::default()
+            ..defaults().http
         })
         .await;
         assert_eq!(send(&served, "PUT /v1/kv/a", "b").await.status, status);
@@ -54,7 +55,7 @@ async fn configured_headers_are_added_to_responses() {
         .into();
     let served = serve_fake_with(HttpConfig {
         response_headers: headers,
-        ..HttpConfig::default()
+        ..defaults().http
     })
     .await;
     for path in ["/v1/agent/members", "/ui/", "/nowhere"] {
@@ -72,7 +73,7 @@ async fn value_and_transaction_limits_are_configurable() {
     let served = serve_fake_with(HttpConfig {
         max_value_bytes: 10,
         max_txn_bytes: 100,
-        ..HttpConfig::default()
+        ..defaults().http
     })
     .await;
     assert_eq!(
@@ -98,7 +99,7 @@ async fn wait_times_and_discovery_staleness_are_configurable() {
         default_wait: Duration::from_secs(16),
         max_wait: Duration::from_secs(32),
         discovery_max_stale: Duration::from_secs(10),
-        ..HttpConfig::default()
+        ..defaults().http
     })
     .await;
     let asked = async |served: &Served, path: &str| {
