@@ -1,5 +1,6 @@
 //! The settings for gossip in this datacenter, and for the links to others.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
@@ -32,4 +33,11 @@ pub struct WanConfig {
     pub reconnect_timeout: Duration,
     /// `translate_wan_addrs`.
     pub translates: bool,
+}
+
+/// Parses a range in CIDR notation, or a single address.
+pub(crate) fn parse_network(text: &str) -> Result<IpNet, &'static str> {
+    let single = text.parse::<IpAddr>().map(IpNet::from);
+    let network = single.ok().or_else(|| text.parse().ok());
+    network.ok_or("is not a valid network; use CIDR notation, such as 10.0.0.0/8")
 }

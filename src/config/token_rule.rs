@@ -9,6 +9,7 @@ use quorate_providers::internal::{is_secret, read_pairs};
 use quorate_providers::{ADDRESS_KEYS, HTTP_KEYS};
 
 use super::enrolment::{parse_digests, rule_field};
+use super::network::parse_network;
 use super::{JoinSource, mask};
 
 /// The placeholder in `name` for what the provider's list calls a machine.
@@ -150,8 +151,7 @@ impl TokenRule {
 
 fn network(text: &str) -> Result<IpNet, String> {
     let text = text.trim();
-    let single = text.parse::<IpAddr>().map(IpNet::from);
-    single.or_else(|_| text.parse()).map_err(|_invalid| {
+    parse_network(text).map_err(|_invalid| {
         let shown = mask::brief(text);
         format!("`networks` has {shown:?}, which is no address or range such as 10.0.0.0/24")
     })

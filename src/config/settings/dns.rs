@@ -6,6 +6,7 @@ use super::addresses::parse_ip;
 use super::needs::{DNS_CACHE, PREFER_ZONE, RECURSORS, ZONE};
 use super::reader::{Reader, duration};
 use crate::RecursorStrategy;
+use crate::network::parse_network;
 
 /// The default port of a recursor.
 const DNS_PORT: u16 = 53;
@@ -24,7 +25,7 @@ settings! {
 
     /// Networks besides loopback whose queries a server answers with the token from its secret file,
     /// such as 10.0.0.0/8. Whoever is in them can look up all names.
-    "dns_config.trusted_cidrs" => dns.trusted = |it| it.list(super::http::network), reloaded;
+    "dns_config.trusted_cidrs" => dns.trusted = |it| it.list(parse_network), reloaded;
 
     /// Allow any server to answer DNS queries, not only the leader.
     "dns_config.allow_stale" => dns.allow_stale, default("true"), reloaded;

@@ -1,14 +1,12 @@
 //! Settings of the HTTP API and the web page.
 
-use std::net::IpAddr;
-
-use ipnet::IpNet;
 use serde_json::json;
 
 use super::field::Plain as _;
 use super::needs::{HTTPS_PORT, UNIX_SOCKET, WEB_PAGE};
 use super::reader::Reader;
 use crate::WRITE_BYTES_MAX;
+use crate::network::parse_network;
 
 /// Upper bound for the settings that limit the size of KV values and transactions. A key and its
 /// value must fit in one raft command, so this leaves 64 KiB for the key.
@@ -36,7 +34,7 @@ settings! {
 
     /// Networks whose clients may write through the API, such as 127.0.0.0/8. Other clients, and
     /// those of unix sockets, may only read. By default, all clients may write.
-    "http_config.allow_write_http_from" => http.allow_write_from = |it| it.list(network),
+    "http_config.allow_write_http_from" => http.allow_write_from = |it| it.list(parse_network),
         flag("allow-write-http-from"), weaker_if_empty;
 
     /// Host names under which a browser may use an API that needs no token, through a proxy on this
@@ -122,15 +120,6 @@ fn header(name: &str, value: &str) -> Result<String, String> {
 fn path_prefix(text: &str) -> Result<String, &'static str> {
     let path = text.starts_with('/').then(|| text.to_owned());
     path.ok_or("is not an absolute path, such as /v1/agent/self")
-}
-
-/// Parses a network or a single address.
-pub(super) fn network(text: &str) -> Result<IpNet, &'static str> {
-    text.parse()
-        .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
-        .or(Err(
-            "is not a valid network; use CIDR notation, such as 10.0.0.0/8",
-        ))
 }
 
 /// Reads a size limit. If the limit exceeds `VALUE_BYTES_MAX`, warns and returns that maximum

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::needs::JOIN_ENTRY;
 use super::reader::{Reader, duration};
+use crate::network::parse_network;
 use crate::{GossipKey, JoinSource, Texts};
 
 /// Maximum number of extra gossip keys in `encrypt_accept`. Each key adds a decryption attempt per
@@ -60,7 +61,7 @@ settings! {
 
     /// The only networks whose agents may join, such as 10.0.0.0/8. By default, an agent without
     /// credentials admits private networks, the members, and the machines that it is told to join.
-    "serf_lan_allowed_cidrs" => gossip_lan.allowed = |it| it.list(super::http::network),
+    "serf_lan_allowed_cidrs" => gossip_lan.allowed = |it| it.list(parse_network),
         flag("serf-lan-allowed-cidrs"), weaker_if_empty;
 
     /// Neither read nor write the keyring in the data directory. A restart then undoes the changes

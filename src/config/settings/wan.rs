@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::needs::{SERVER, WAN_PORT};
 use super::reader::{Reader, duration};
+use crate::network::parse_network;
 use crate::{JoinSource, Mode, Texts, mask};
 
 /// Minimum `reconnect_timeout_wan`, as for `reconnect_timeout`.
@@ -39,7 +40,7 @@ settings! {
         default("72h");
 
     /// Like serf_lan_allowed_cidrs, for the servers of other datacenters.
-    "serf_wan_allowed_cidrs" => wan.allowed = |it| it.list(super::http::network),
+    "serf_wan_allowed_cidrs" => wan.allowed = |it| it.list(parse_network),
         flag("serf-wan-allowed-cidrs"), weaker_if_empty;
 
     /// In HTTP and DNS, show the wan addresses of nodes and services in other datacenters.

@@ -6,10 +6,9 @@ use std::net::IpAddr;
 use regex_lite::Regex;
 
 use super::Value;
-use super::interface::{
-    Flags, Interface, NOT_FORWARDED, PRIVATE, address, contains, is_in, mask, number,
-};
+use super::interface::{Flags, Interface, NOT_FORWARDED, PRIVATE, address, is_in, mask, number};
 use crate::nearest::nearest;
+use crate::network::parse_network;
 
 /// The names of the functions, for suggestions after a spelling mistake.
 const NAMES: [&str; 24] = [
@@ -201,8 +200,7 @@ fn select(
             }
         }
         "network" => {
-            let is_range = |range: &String| contains(range, IpAddr::from([0, 0, 0, 0])).is_some();
-            if !words.iter().all(is_range) {
+            if words.iter().any(|range| parse_network(range).is_err()) {
                 return Err(invalid());
             }
             Box::new(move |one| is_in(one.addr, &words))

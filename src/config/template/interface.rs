@@ -4,6 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub(crate) use nix::net::if_::InterfaceFlags as Flags;
 
+use crate::network::parse_network;
+
 /// An address of an interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Interface {
@@ -66,24 +68,10 @@ pub(super) const NOT_FORWARDED: &[&str] = &[
 
 /// Whether an address is in one of the ranges.
 pub(crate) fn is_in(addr: IpAddr, ranges: &[impl AsRef<str>]) -> bool {
-    ranges
+    let mut networks = ranges
         .iter()
-        .any(|range| contains(range.as_ref(), addr) == Some(true))
-}
-
-/// Whether an address is in a range such as `10.0.0.0/8`; `None` if the range is invalid. Bits
-/// after the prefix are ignored.
-pub(super) fn contains(range: &str, addr: IpAddr) -> Option<bool> {
-    let (network, bits) = range.split_once('/').unwrap_or((range, ""));
-    let network: IpAddr = network.parse().ok()?;
-    let (network, width) = number(network);
-    let bits: u32 = if bits.is_empty() {
-        width
-    } else {
-        bits.parse().ok().filter(|bits| *bits <= width)?
-    };
-    let (addr, addr_width) = number(addr);
-    Some(addr_width == width && (network ^ addr) & mask(bits, width) == 0)
+        .flat_map(|range| parse_network(range.as_ref()));
+    networks.any(|network| network.contains(&addr))
 }
 
 /// Converts an IP address to an integer. Also returns the address width: 32 or 128 bits.
