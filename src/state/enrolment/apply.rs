@@ -94,21 +94,11 @@ impl State {
         let former = former.and_then(|name| self.enrolment.record(name));
         let (named, tokens) = (former.cloned(), self.enrolment.tokens.clone());
         let mut former: Vec<Record> = former.cloned().into_iter().collect();
-        let decision = match &*command.change {
-            Change::Admit(admission) => self.admit(index, admission, changes),
-            change if let Some(it) = change.replacement() => {
-                former.retain(|old| !it.replaced.contains(old));
-                former.extend_from_slice(&it.replaced);
-                self.replace_records(index, it, changes)
-            }
-            Change::ForgetWithId(name, id)
-                if named.as_ref().is_some_and(|it| it.is_revoked)
-                    || self.enrolled_id(name).is_some_and(|it| it != *id) =>
-            {
-                Err("the record is revoked, or belongs to another node")
-            }
-            change => self.change_one_table(change),
-        };
+        if let Some(replacement) = command.change.replacement() {
+            former.retain(|old| !replacement.replaced.contains(old));
+            former.extend_from_slice(&replacement.replaced);
+        }
+        let decision = self.change_enrolment(index, &command.change, changes);
         if decision.is_ok() {
             self.granted.note(&command.change, named.as_ref());
             if let Some(name) = command.admitted().map(|it| it.as_str().to_lowercase()) {
@@ -139,44 +129,68 @@ impl State {
         )
     }
 
-    fn change_one_table(&mut self, change: &Change) -> Decision {
+    fn change_enrolment(&mut self, index: u64, change: &Change, changes: &mut Changes) -> Decision {
+        const UNKNOWN: &str = "no node with this name is enrolled";
+        let is_protected = |name: &str, id: &NodeId| {
+            self.enrolment
+                .record(name)
+                .is_some_and(|record| record.is_revoked)
+                || self
+                    .enrolled_id(name)
+                    .is_some_and(|enrolled| enrolled != *id)
+        };
         match change {
+            Change::Admit(admission) => self.admit(index, admission, changes)?,
+            Change::Replace(replacement)
+            | Change::ReplaceWithId(replacement, _)
+            | Change::ReplaceWithContact(replacement, ..) => {
+                self.replace_records(index, replacement, changes)?;
+            }
+            Change::Revoke(name) => {
+                let mut record = self.enrolment.remove(name).ok_or(UNKNOWN)?;
+                record.is_revoked = true;
+                self.enrolment.put(record);
+            }
+            Change::ForgetWithId(name, id) if is_protected(name, id) => {
+                return Err("the record is revoked, or belongs to another node");
+            }
+            Change::Forget(name) | Change::ForgetWithId(name, _) => {
+                self.enrolment.remove(name).ok_or(UNKNOWN)?;
+            }
+            Change::AddToken(digest, token) | Change::AddGrantingToken(digest, token, _) => {
+                if self.enrolment.tokens.len() >= TOKENS_MAX {
+                    return Err("there are too many join tokens");
+                }
+                self.enrolment.tokens.insert(*digest, token.clone());
+            }
+            Change::DeleteToken(digest) => drop(self.enrolment.tokens.remove(digest)),
+            Change::AddCa { is_first: true, .. } if !self.enrolment.cas.is_empty() => {}
+            Change::AddCa { .. } if self.enrolment.cas.len() >= CAS_MAX => {
+                return Err("the CA was rotated too often in three days");
+            }
+            Change::AddCa { ca, .. } => self.enrolment.cas.push(ca.clone()),
             Change::LinkCa {
                 signer_created_ms,
                 certificate,
             } => {
-                let links = self
-                    .ca_links
-                    .0
-                    .update(*signer_created_ms, certificate.clone());
-                self.ca_links.0 = links.skip(links.len().saturating_sub(CAS_MAX));
-                Ok(())
+                let links = &mut self.ca_links.0;
+                links.insert(*signer_created_ms, certificate.clone());
+                *links = links.skip(links.len().saturating_sub(CAS_MAX));
             }
-            Change::SetGroup(name, group) => {
-                match group {
-                    Some(group) => self.groups.0.insert(name.clone(), group.clone()),
-                    None => self.groups.0.remove(name),
-                };
-                Ok(())
+            Change::SetGroup(name, Some(group)) => {
+                self.groups.0.insert(name.clone(), group.clone());
             }
-            Change::ExtendServerChain(certificates) => {
-                self.server_chain.add(certificates);
-                Ok(())
-            }
-            Change::NoteRotation(note) => {
-                self.server_chain.note(note);
-                Ok(())
-            }
+            Change::SetGroup(name, None) => drop(self.groups.0.remove(name)),
+            Change::ExtendServerChain(certificates) => self.server_chain.add(certificates),
+            Change::NoteRotation(note) => self.server_chain.note(note),
             Change::NoteMeeting(name, meeting) => {
                 if self.enrolment.record(name).is_some() {
-                    self.namesakes
-                        .0
-                        .insert(name.to_lowercase(), meeting.clone());
+                    let name = name.to_lowercase();
+                    self.namesakes.0.insert(name, meeting.clone());
                 }
-                Ok(())
             }
-            change => self.enrolment.change(change),
         }
+        Ok(())
     }
 
     fn replace_records(&mut self, index: u64, it: &Replacement, changes: &mut Changes) -> Decision {
@@ -285,47 +299,5 @@ impl State {
         it.cas.drain(..expired.cas);
         let nodes = expired.nodes.iter();
         nodes.filter_map(|name| it.remove(name)).collect()
-    }
-}
-
-impl Enrolment {
-    fn change(&mut self, change: &Change) -> Decision {
-        const UNKNOWN: &str = "no node with this name is enrolled";
-        match change {
-            Change::AddCa { is_first: true, .. } if !self.cas.is_empty() => {}
-            Change::AddCa { .. } if self.cas.len() >= CAS_MAX => {
-                return Err("the CA was rotated too often in three days");
-            }
-            Change::AddCa { ca, .. } => self.cas.push(ca.clone()),
-            Change::AddToken(..) | Change::AddGrantingToken(..)
-                if self.tokens.len() >= TOKENS_MAX =>
-            {
-                return Err("there are too many join tokens");
-            }
-            Change::AddToken(digest, token) | Change::AddGrantingToken(digest, token, _) => {
-                self.tokens.insert(*digest, token.clone());
-            }
-            Change::DeleteToken(digest) => drop(self.tokens.remove(digest)),
-            Change::Revoke(name) => {
-                let mut record = self.remove(name).ok_or(UNKNOWN)?;
-                record.is_revoked = true;
-                self.put(record);
-            }
-            Change::Forget(name) | Change::ForgetWithId(name, _) => {
-                self.remove(name).ok_or(UNKNOWN)?;
-            }
-            Change::Admit(_)
-            | Change::Replace(_)
-            | Change::ReplaceWithId(..)
-            | Change::ReplaceWithContact(..)
-            | Change::LinkCa { .. }
-            | Change::SetGroup(..)
-            | Change::ExtendServerChain(_)
-            | Change::NoteRotation(_)
-            | Change::NoteMeeting(..) => {
-                return Err("this change concerns other tables too");
-            }
-        }
-        Ok(())
     }
 }
