@@ -12,7 +12,7 @@ use quorate_base::host::lock;
 use quorate_base::telemetry::rfc3339;
 use quorate_base::tls::make::certificate_pem;
 use quorate_base::tls::sha256;
-use quorate_base::types::{JoinTokenText, MemberStatus, join_with};
+use quorate_base::types::{JoinTokenText, join_with};
 use quorate_raft::Freshness;
 use quorate_state::enrolment::{
     Change, ContactStatus, Digest, GroupMember, JoinToken, Method, NodeCa, Record, Replacement,
@@ -158,9 +158,7 @@ impl Issuer {
         let Some(contact) = state.contact(name) else {
             return state.recorded_version() >= Some(SINCE_0_8);
         };
-        let has_moved = self
-            .running_address(name)
-            .is_some_and(|address| address != contact.advertised);
+        let has_moved = self.last_address(&state, name) != Some(contact.advertised);
         contact.standing == ContactStatus::Changed || has_moved && record.method.group().is_some()
     }
 
@@ -169,19 +167,20 @@ impl Issuer {
     fn unconfirmed_at(&self, state: &State, record: &Record) -> Option<IpAddr> {
         let name = record.name.as_str();
         let (contact, id) = (state.contact(name)?, state.enrolled_id(name)?);
-        let roster = self.gossip.roster();
-        let seen = roster.get(id).map(|member| member.says.gossip_addr.ip());
-        let seen = seen.map_or(contact.advertised, |ip| ip.to_canonical());
+        let seen = self.last_address(state, name)?;
         let is_unconfirmed = seen != contact.advertised
             || contact.standing == ContactStatus::Unchecked
             || !record.is_revoked && lock(&self.refused_nodes).has(id);
         (is_unconfirmed && !record.instance.is_empty()).then_some(seen)
     }
 
-    fn running_address(&self, name: &str) -> Option<IpAddr> {
-        let members = self.gossip.named(name);
-        let alive = members.iter().find(|it| it.status == MemberStatus::Alive)?;
-        Some(alive.says.gossip_addr.ip().to_canonical())
+    /// Where the node of a record was last seen. Another member may have its name, so its id decides.
+    fn last_address(&self, state: &State, name: &str) -> Option<IpAddr> {
+        let roster = self.gossip.roster();
+        match state.enrolled_id(name).and_then(|id| roster.get(id)) {
+            Some(member) => Some(member.says.gossip_addr.ip().to_canonical()),
+            None => Some(state.contact(name)?.advertised),
+        }
     }
 
     /// Returns the name that the revoked record has from now on.
@@ -205,9 +204,6 @@ impl Issuer {
         let show = |record: &Record| {
             let rights = policy.rule_set.most_rights(&state, record);
             let (name, contact) = (record.name.as_str(), state.contact(record.name.as_str()));
-            let address = self
-                .running_address(name)
-                .or_else(|| Some(contact?.advertised));
             let unconfirmed_at = self.unconfirmed_at(&state, record);
             let doubt = unconfirmed_at.map(|ip| format!("its machine is not confirmed at {ip}"));
             let (reviewed_ms, warning) = self.last_review(&record.name);
@@ -236,7 +232,7 @@ impl Issuer {
                 "DNS": rights.dns,
                 "LacksCA": lacks_ca(&state, record, &cas),
                 "Revoked": record.is_revoked,
-                "Address": address,
+                "Address": self.last_address(&state, name),
                 "Machine": machine,
                 "UnconfirmedAt": unconfirmed_at,
                 "CheckTime": checked_ms.map(rfc3339),

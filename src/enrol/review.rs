@@ -197,11 +197,14 @@ impl Issuer {
         state.enrolment().records().filter_map(node).collect()
     }
 
-    /// Drops the findings about nodes that have left, and returns whether a node needs a review.
+    /// Drops the findings about nodes that have left or lost their names, and returns whether a node needs a review.
     fn follow_nodes(&self, group: &str, nodes: &BTreeMap<NodeName, Node>) -> bool {
         let mut reviews = lock(&self.reviews);
         let reviewed = &mut reviews.entry(group.to_owned()).or_default().nodes;
-        reviewed.retain(|name, _| nodes.contains_key(name));
+        reviewed.retain(|name, (earlier, _)| {
+            let key = nodes.get(name).map(|node| &node.record.public_key);
+            key == Some(&earlier.record.public_key)
+        });
         let is_reviewed = |name, node: &Node| {
             reviewed.get(name).is_some_and(|(earlier, _)| {
                 (&earlier.contact, earlier.moved_to) == (&node.contact, node.moved_to)

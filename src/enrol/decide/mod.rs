@@ -220,8 +220,11 @@ impl<R: Records> Situation<'_, R> {
                 (admitted, basis)
             }
         };
-        // Only after the proof, so that a stranger learns nothing about names.
-        let former = candidate.former_name;
+        // A revoked name stands only for a disk that has no record of its own. This comes after the proof,
+        // so that a stranger learns nothing about names.
+        let has_record = |key| !self.records.of_machine(key, "").is_empty();
+        let is_known = candidate.former_key.is_some_and(has_record);
+        let former = candidate.former_name.filter(|_| !is_known);
         check_not_revoked(former.and_then(|name| self.records.named(name)))?;
         match candidate.origin {
             Origin::Here | Origin::Predecessor { may_follow: true } => {

@@ -205,6 +205,29 @@ fn key_that_a_caller_only_states_costs_no_node_its_record() {
 }
 
 #[test]
+fn revoked_successor_of_a_name_bars_only_an_earlier_disk_without_a_record() {
+    let (former, name, lists, rule) = (name(0), name(1), Lists::new(), rules(false));
+    let successor = Record {
+        is_revoked: true,
+        ..record_of("a", None)
+    };
+    let enrolment = Table(vec![successor, record_of("a.former-1", None)]);
+    for (former_key, is_barred) in [("a.former-1", false), ("expired", true)] {
+        let candidate = Candidate {
+            former_key: Some(former_key.as_bytes()),
+            former_name: Some(&former),
+            ..candidate(&name, b"b", address(1))
+        };
+        let step =
+            at_rest(&enrolment, &rule, &lists).admit(&candidate, Ok(&token_of(&rule, "web")));
+        assert_eq!(
+            step.err(),
+            is_barred.then(|| Refusal::Revoked(former.clone()))
+        );
+    }
+}
+
+#[test]
 fn machine_without_an_address_keeps_its_name_and_is_named_to_a_newcomer() {
     let own = running("100", None);
     let list = MachineList {
