@@ -66,6 +66,8 @@ pub enum Operation {
     Stages,
     /// Lets a rotation give the new gossip key to all present members.
     ConfirmReview,
+    /// Like `Revoke`, and then lets the record's machine enrol with another disk.
+    FreeMachine(String),
 }
 
 impl Operation {

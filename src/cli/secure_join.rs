@@ -66,19 +66,9 @@ pub(super) enum Cluster {
     ///
     /// The node still knows the gossip key. Cut the machine off, then rotate that key. If the
     /// servers have a secret file, rotate the file, or a restore on new servers brings the key back.
+    /// Fails after the revocation if the servers cannot confirm which machine has the node's disk.
     #[command(after_help = "Example:\n  quorate secure-join revoke web-1")]
-    Revoke {
-        /// Let another machine enrol with this name, while this machine stays revoked
-        #[arg(long)]
-        free_name: bool,
-
-        /// Revoke the name even if no node with it is enrolled, as after its record has expired
-        #[arg(long, conflicts_with = "free_name")]
-        force: bool,
-
-        #[command(flatten)]
-        node: Node,
-    },
+    Revoke(Revoke),
     /// Forget an enrolled node, so that its name and machine can enrol again
     #[command(after_help = "Example:\n  quorate secure-join forget web-1")]
     Forget(Forget),
@@ -114,7 +104,19 @@ pub(super) struct List {
 }
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Node {
+pub(super) struct Revoke {
+    /// Let another machine enrol with this name, while this machine stays revoked
+    #[arg(long)]
+    free_name: bool,
+
+    /// Let the machine in the node's record enrol again, while the node's disk stays revoked
+    #[arg(long, conflicts_with = "free_name")]
+    free_machine: bool,
+
+    /// Revoke the name even if no node with it is enrolled, as after its record has expired
+    #[arg(long, conflicts_with_all = ["free_name", "free_machine"])]
+    force: bool,
+
     /// Name of the node
     #[arg(value_name = "NODE")]
     name: String,
@@ -205,10 +207,7 @@ impl Cluster {
         let (Self::List(List { agent, .. })
         | Self::RotateCa(agent)
         | Self::ConfirmReview(agent)
-        | Self::Revoke {
-            node: Node { agent, .. },
-            ..
-        }
+        | Self::Revoke(Revoke { agent, .. })
         | Self::Status(agent)
         | Self::Forget(Forget { agent, .. })
         | Self::Token(
@@ -261,11 +260,7 @@ impl Cluster {
                 client.delete("/v1/secure-join/token/", id, &[]).await?;
                 format!("Deleted the join token {id}")
             }
-            Self::Revoke {
-                free_name,
-                force,
-                node,
-            } => revoke(client, &node.name, *free_name, *force).await?,
+            Self::Revoke(command) => return command.run(client, world).await,
             Self::Forget(Forget {
                 name: Some(name), ..
             }) => {
@@ -304,47 +299,55 @@ impl Create {
     }
 }
 
-async fn revoke(
-    client: &Client,
-    name: &str,
-    frees_name: bool,
-    is_forced: bool,
-) -> Result<String, ClientError> {
-    let params = frees_name
-        .then_some(("free-name", ""))
-        .or_else(|| is_forced.then_some(("force", "")));
-    // Read first, because freeing the name renames the record. A failure must not hold up the revocation.
-    let nodes: Vec<Value> = client.get_json(NODES, &[]).await.unwrap_or_default();
-    let barred = barred(&nodes, name).unwrap_or_default();
-    let path = "/v1/secure-join/revoke/";
-    let got = client
-        .put(path, name, params.as_slice(), Bytes::new())
-        .await?;
-    if !frees_name {
-        return Ok(format!("Revoked {name}{barred}"));
+impl Revoke {
+    async fn run(&self, client: &Client, world: &mut World) -> Result<(), Box<dyn Error>> {
+        let flags = [
+            ("free-name", self.free_name),
+            ("free-machine", self.free_machine),
+            ("force", self.force),
+        ];
+        let param = flags.iter().find(|(_, is_set)| *is_set);
+        let param = param.map(|(flag, _)| (*flag, ""));
+        // Read first, because freeing the name renames the record. A failure must not hold up the revocation.
+        let nodes = client.get_json::<Vec<Value>>(NODES, &[]).await;
+        let (path, name) = ("/v1/secure-join/revoke/", &self.name);
+        let got = client
+            .put(path, name, param.as_slice(), Bytes::new())
+            .await?;
+        let mut record = name.clone();
+        if self.free_name {
+            record = got.json()?;
+            world.out.line(format!(
+                "Revoked {name} and freed the name; the machine is listed as {record}"
+            ));
+        } else {
+            world.out.line(format!("Revoked {name}"));
+        }
+        if self.free_machine {
+            world.out.line("Its disk is barred, but no machine.");
+            return Ok(());
+        }
+        let nodes =
+            nodes.map_err(|error| format!("cannot tell which machine is barred: {error}"))?;
+        let is_named = |node: &&Value| cell(node.get("Node")).eq_ignore_ascii_case(name);
+        let node = nodes.iter().find(is_named);
+        let text = |field: &str| node?.get(field)?.as_str();
+        let Some(machine) = text("Machine") else {
+            return Ok(());
+        };
+        world
+            .out
+            .line(format!("Its disk and the machine {machine} are barred."));
+        let Some(address) = text("UnconfirmedAt") else {
+            return Ok(());
+        };
+        Err(format!(
+            "{name} was last at {address}, and the servers could not confirm that this is the machine {machine}. \
+             If it is another one, that is not barred: terminate it, and let {machine} in again with \
+             `quorate secure-join revoke -free-machine {record}`"
+        )
+        .into())
     }
-    let renamed: String = got.json()?;
-    Ok(format!(
-        "Revoked {name} and freed the name; the machine is listed as {renamed}{barred}"
-    ))
-}
-
-/// Further lines about the machine that a revocation bars, if the node's record names one.
-fn barred(nodes: &[Value], name: &str) -> Option<String> {
-    let text = |node: &Value, field| Some(node.get(field)?.as_str()?.to_owned());
-    let is_named =
-        |node: &&Value| text(node, "Node").is_some_and(|own| own.eq_ignore_ascii_case(name));
-    let node = nodes.iter().find(is_named)?;
-    let machine = text(node, "Machine")?;
-    let barred = format!("\nIts disk and the machine {machine} are barred.");
-    let Some(address) = text(node, "UnconfirmedAt") else {
-        return Some(barred);
-    };
-    Some(format!(
-        "{barred}\nBut {name} was last at {address}, and the servers could not confirm which machine that is. If it is \
-         another one, it is NOT barred, and can enrol with an empty disk: terminate it, or take its role or tag away. \
-         After that, `quorate secure-join forget` with the revoked record's name lets {machine} in again."
-    ))
 }
 
 /// Each request forgets some, and the last one none.

@@ -15,8 +15,8 @@ use quorate_base::tls::sha256;
 use quorate_base::types::{JoinTokenText, join_with};
 use quorate_raft::Freshness;
 use quorate_state::enrolment::{
-    Change, ContactStatus, Digest, GroupMember, JoinToken, Method, NodeCa, Record, Replacement,
-    SINCE_0_8,
+    Basis, Change, Contact, ContactStatus, Digest, GroupMember, JoinToken, Method, NodeCa, Record,
+    Replacement, SINCE_0_8,
 };
 use quorate_state::{Applied, State};
 use serde_json::{Value, json};
@@ -62,7 +62,11 @@ impl Issuer {
             Operation::Tokens => Ok(self.list_tokens()),
             Operation::Revoke(name) => self.revoke(server, name).await,
             Operation::RevokeName(name) => self.revoke_name(server, name).await,
-            Operation::FreeName(name) => self.free_name(server, name).await,
+            Operation::FreeName(name) => self.free(server, name, Replacement::freeing).await,
+            Operation::FreeMachine(name) => {
+                let freeing = |old: &Record| Some(Replacement::freeing_machine(old));
+                self.free(server, name, freeing).await
+            }
             Operation::Forget(name) => self.forget(server, name).await,
             Operation::DeleteToken(id) => self.delete_token(server, id).await,
             Operation::CreateToken {
@@ -122,11 +126,15 @@ impl Issuer {
     }
 
     async fn revoke(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
-        if self.raft.shared_state().enrolment().record(name).is_none() {
+        let state = self.raft.shared_state();
+        let Some(record) = state.enrolment().record(name) else {
             return Err(invalid(
                 "no node with this name is enrolled; if its record has expired, -force revokes the name, and \
                  any disk that was enrolled with it",
             ));
+        };
+        if let Some(change) = self.noting_doubt(&state, record) {
+            self.change(server, change).await?;
         }
         let revoked = self.write(server, Change::Revoke(name.to_owned())).await?;
         self.deregister_revoked(server).await?;
@@ -174,6 +182,19 @@ impl Issuer {
         (is_unconfirmed && !record.instance.is_empty()).then_some(seen)
     }
 
+    /// Stores that a node's machine is unconfirmed, because gossip and the refusals soon forget a revoked node.
+    fn noting_doubt(&self, state: &State, record: &Record) -> Option<Change> {
+        let name = record.name.as_str();
+        let contact = Contact {
+            advertised: self.unconfirmed_at(state, record)?,
+            standing: ContactStatus::Unchecked,
+            ..state.contact(name)?.clone()
+        };
+        let renewal = Replacement::new(record.clone(), Basis::Record);
+        let id = state.enrolled_id(name)?;
+        Some(Change::ReplaceWithContact(renewal.into(), id, contact))
+    }
+
     /// Where the node of a record was last seen. Another member may have its name, so its id decides.
     fn last_address(&self, state: &State, name: &str) -> Option<IpAddr> {
         let roster = self.gossip.roster();
@@ -183,12 +204,17 @@ impl Issuer {
         }
     }
 
-    /// Returns the name that the revoked record has from now on.
-    async fn free_name(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+    /// Revokes a node, and then frees its name or its machine. Returns the record's name from now on.
+    async fn free(
+        &self,
+        server: &impl Server,
+        name: &str,
+        freeing: fn(&Record) -> Option<Replacement>,
+    ) -> Result<Value, NodeError> {
         self.revoke(server, name).await?;
         let state = self.raft.shared_state();
         let revoked = state.enrolment().record(name).filter(|old| old.is_revoked);
-        let freeing = revoked.and_then(Replacement::freeing);
+        let freeing = revoked.and_then(freeing);
         let freeing = freeing.ok_or_else(|| invalid("the record was changed meanwhile"))?;
         let renamed = json!(freeing.admission.record.name);
         let change = Change::Replace(Box::new(freeing));

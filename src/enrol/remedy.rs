@@ -109,8 +109,9 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
                 )
             } else {
                 format!(
-                    "{name} has the disk or the machine of {record}. Only if you trust that again, or a new \
-                     machine has its address, run `quorate secure-join forget {record}`."
+                    "{name} has the disk or the machine of {record}. If that disk has left this machine, run \
+                     `quorate secure-join revoke -free-machine {record}`. Only if you trust the disk again, run \
+                     `quorate secure-join forget {record}`."
                 )
             },
         ),

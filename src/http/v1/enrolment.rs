@@ -82,11 +82,20 @@ pub(crate) async fn revoke(context: Context, request: ApiRequest) -> HandlerResu
         Some("" | "true") => Ok(true),
         Some(other) => Err(Refusal::bad(format!("Invalid {flag} value {other:?}"))),
     };
-    let operation = match (is_set("free-name")?, is_set("force")?) {
-        (false, false) => Operation::Revoke(name),
-        (true, false) => Operation::FreeName(name),
-        (false, true) => Operation::RevokeName(name),
-        (true, true) => return Err(Refusal::bad("free-name and force exclude each other")),
+    let operation = match (
+        is_set("free-name")?,
+        is_set("free-machine")?,
+        is_set("force")?,
+    ) {
+        (false, false, false) => Operation::Revoke(name),
+        (true, false, false) => Operation::FreeName(name),
+        (false, true, false) => Operation::FreeMachine(name),
+        (false, false, true) => Operation::RevokeName(name),
+        _ => {
+            return Err(Refusal::bad(
+                "give only one of free-name, free-machine and force",
+            ));
+        }
     };
     run(&context, &request, operation).await
 }

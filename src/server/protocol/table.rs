@@ -148,6 +148,7 @@ impl Request {
                 Operation::Status         => (V0_8, Control, Rule(Acl, Read), None),
                 Operation::Stages         => (V0_9, Control, Anyone, None),
                 Operation::ConfirmReview  => (V0_9, Internal, Rule(Acl, Write), None),
+                Operation::FreeMachine(_) => (V0_9, Internal, Rule(Acl, Write), JOINS),
                 Operation::Groups         => (V0_9, Internal, Rule(Acl, Read), None),
                 Operation::Admit(..)
                 | Operation::DeleteGroup(_) => (V0_9, Internal, Rule(Acl, Write), GROUPS),

@@ -468,9 +468,10 @@ fn describe_read(query: &Query) -> Description {
 
 fn describe_enrolment(operation: &Operation) -> Description {
     match operation {
-        Operation::Revoke(name) | Operation::FreeName(name) | Operation::RevokeName(name) => {
-            ("secure-join.revoke", vec![name.clone()])
-        }
+        Operation::Revoke(name)
+        | Operation::FreeName(name)
+        | Operation::FreeMachine(name)
+        | Operation::RevokeName(name) => ("secure-join.revoke", vec![name.clone()]),
         Operation::Forget(name) => ("secure-join.forget", vec![name.clone()]),
         Operation::ForgetGone => ("secure-join.forget-gone", Vec::new()),
         Operation::CreateToken { name, .. } | Operation::CreateGrantingToken { name, .. } => {

@@ -369,6 +369,14 @@ impl Replacement {
             ..Self::new(renamed, Basis::Verified)
         })
     }
+
+    /// Lets a record name no machine, so that its revocation bars only its key and its name.
+    pub fn freeing_machine(old: &Record) -> Self {
+        let mut freeing = Self::new(old.clone(), Basis::Verified);
+        freeing.admission.record.instance.clear();
+        freeing.replaced.push(old.clone());
+        freeing
+    }
 }
 
 impl Record {

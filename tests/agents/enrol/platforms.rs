@@ -241,4 +241,21 @@ async fn record_is_unconfirmed_while_its_disk_is_in_an_instance_that_no_rule_adm
         .await;
         client.kill().await;
     }
+
+    // The doubt outlasts the member.
+    for _attempt in 0..2 {
+        let revoked = cluster.try_run(&["secure-join", "revoke", "n2"]).await;
+        let doubt = format!("n2 was last at {}", cluster.world.addr(3));
+        assert_eq!(revoked.code, Some(1), "{revoked:?}");
+        assert!(revoked.stderr.contains(&doubt), "{revoked:?}");
+        let _pruned_or_gone = cluster.try_run(&["force-leave", "-prune", "n2"]).await;
+    }
+    cluster
+        .run(&["secure-join", "revoke", "-free-machine", "n2"])
+        .await;
+    let record = cluster.records().await.pop().unwrap();
+    assert!(
+        record["Revoked"] == true && record["Instance"] == "",
+        "{record}"
+    );
 }

@@ -108,20 +108,30 @@ async fn disk_at_an_unlisted_address_is_reported_without_its_token_and_stays_out
     let table = site.run(&["secure-join", "list", "-detailed"]).await.stdout;
     assert!(table.contains("no running machine"), "{table}");
 
-    let revoked = site.run(&["secure-join", "revoke", "n2"]).await.stdout;
+    let revoked = site.try_run(&["secure-join", "revoke", "n2"]).await;
     let barred = format!("the machine {} are barred", site.world.addr(2));
     let spared = format!("n2 was last at {}", site.world.addr(3));
+    assert_eq!(revoked.code, Some(1), "{revoked:?}");
     assert!(
-        revoked.contains(&barred) && revoked.contains(&spared),
-        "{revoked}"
+        revoked.stdout.contains(&barred) && revoked.stderr.contains(&spared),
+        "{revoked:?}"
     );
     site.warns(OUTSIDE, false).await;
     client.kill().await;
+
+    let earlier_machine = site
+        .refuses(5, &[&token, &site.bind(2), EAGER], "-free-machine n2")
+        .await;
+    site.run(&["secure-join", "revoke", "-free-machine", "n2"])
+        .await;
+    says(&earlier_machine, "ready", "").await;
     site.refuses(
         2,
         &[&token, "-node=other", &site.bind(4)],
         "by the record n2",
     )
+    .await
+    .logged("by the record n2")
     .await;
 }
 
