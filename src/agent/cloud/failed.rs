@@ -17,7 +17,7 @@ use quorate_base::types::{
 };
 use quorate_directory::{Finding, Inquiry, Verdict};
 use quorate_gossip::Roster;
-use quorate_providers::{MachineId, OwnCloud};
+use quorate_providers::{MachineId, OwnCloud, ResolveError};
 use quorate_raft::{Freshness, Raft};
 use quorate_state::enrolment::GroupMember;
 use quorate_state::{Command, SERF_HEALTH, State};
@@ -46,8 +46,8 @@ struct Sweeper<'a> {
     raft: &'a Raft,
     began: Instant,
     inquiry: Inquiry,
-    /// The member that the present warning is about. A round without it does not clear that.
-    doubted: Option<NodeId>,
+    /// The failed members for which the cloud's last answer was in doubt, and the warning about each.
+    doubts: BTreeMap<NodeId, Warning>,
     /// The state in which the last nodes that are no members were found.
     seen: Arc<State>,
     /// The failed members that the cloud cannot tell about, such as those in another account.
@@ -65,7 +65,7 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
         raft,
         began: Instant::now(),
         inquiry: Inquiry::default(),
-        doubted: None,
+        doubts: BTreeMap::new(),
         seen: Arc::default(),
         beyond_cloud: BTreeSet::new(),
     };
@@ -76,13 +76,11 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
         for (old, new) in roster.changes_since(&seen) {
             let failed =
                 new.filter(|it| it.status == MemberStatus::Failed && it.says.server().is_none());
-            if let Some(member) = new.or(old) {
-                sweeper.beyond_cloud.remove(&member.says.node_id);
-                sweeper.inquiry.note(
-                    now,
-                    member.says.node_id,
-                    failed.map(|it| it.says.generation),
-                );
+            if let Some(node) = new.or(old).map(|member| member.says.node_id) {
+                sweeper.beyond_cloud.remove(&node);
+                sweeper.doubts.remove(&node);
+                let generation = failed.map(|member| member.says.generation);
+                sweeper.inquiry.note(now, node, generation);
             }
         }
         if cloud.is_some() {
@@ -180,16 +178,16 @@ impl Sweeper<'_> {
         let due = self.inquiry.due(self.began.elapsed());
         let mut gone = Vec::new();
         for (group, members) in groups {
-            if due.iter().any(|node| members.contains_key(node))
-                && let Some(list) = local.issuer().list_group(&group).await
-            {
-                for (node, member) in members {
-                    let (now, verdict) = (self.began.elapsed(), list.verdict(&member));
-                    gone.extend(
-                        self.inquiry
-                            .is_gone_after(now, node, verdict)
-                            .then_some(node),
-                    );
+            if !due.iter().any(|node| members.contains_key(node)) {
+                continue;
+            }
+            let Some(list) = local.issuer().list_group(&group).await else {
+                continue;
+            };
+            for (node, member) in members {
+                let (now, verdict) = (self.began.elapsed(), list.verdict(&member));
+                if self.inquiry.is_gone_after(now, node, verdict) {
+                    gone.push(node);
                 }
             }
         }
@@ -219,7 +217,6 @@ impl Sweeper<'_> {
                     WarningCode::CloudLookupFailed,
                     Some(trouble(what, &error, EFFECT)),
                 );
-                self.doubted = None;
                 Vec::new()
             }
         }
@@ -227,49 +224,24 @@ impl Sweeper<'_> {
 
     /// Takes the answers of a round, and returns the members whose machines are gone.
     fn judge(&mut self, findings: impl Iterator<Item = (NodeId, Finding)>) -> Vec<NodeId> {
-        let (now, mut gone, mut unknown) = (self.began.elapsed(), Vec::new(), None);
+        let (now, state, mut gone) = (self.began.elapsed(), self.raft.shared_state(), Vec::new());
         for (node, Finding { verdict, error }) in findings {
-            gone.extend(
-                self.inquiry
-                    .is_gone_after(now, node, verdict)
-                    .then_some(node),
-            );
-            self.doubted.take_if(|doubted| *doubted == node);
+            if self.inquiry.is_gone_after(now, node, verdict) {
+                gone.push(node);
+            }
+            self.doubts.remove(&node);
             if verdict != Verdict::Unknown {
                 continue;
             }
-            if error.is_some() && listed_member(&self.raft.shared_state(), node).is_some() {
+            if error.is_some() && listed_member(&state, node).is_some() {
                 self.beyond_cloud.insert(node);
-            } else if unknown.is_none() && self.components.gossip.knows(node) {
+            } else if self.components.gossip.knows(node) {
                 // A node that is no member goes by itself when its sessions end.
-                unknown = Some((node, error));
+                let name = state.name_of_node(node).unwrap_or_default();
+                self.doubts.insert(node, doubt(&name, error.as_ref()));
             }
         }
-        if self
-            .inquiry
-            .failed(now)
-            .any(|it| Some(it.0) == self.doubted)
-        {
-            return gone;
-        }
-        self.doubted = unknown.as_ref().map(|(node, _)| *node);
-        let warning = unknown.map(|(node, error)| {
-            let name = self
-                .raft
-                .shared_state()
-                .name_of_node(node)
-                .unwrap_or_default();
-            let what = format!("it is unknown whether the machine of {name} still exists");
-            match error {
-                Some(error) => trouble(&what, &error, EFFECT),
-                None => Warning::new(
-                    format!("{what}: the cloud also denies this server's own machine"),
-                    format!(
-                        "Check that this server's credentials are for its own account. {EFFECT}"
-                    ),
-                ),
-            }
-        });
+        let warning = self.doubts.values().next().cloned();
         self.components
             .warn(WarningCode::CloudLookupFailed, warning);
         gone
@@ -317,6 +289,17 @@ impl Sweeper<'_> {
         gossip.prune(node);
         let written = raft.write(Command::DeregisterNode { id: node }).await;
         written.map(drop).map_err(|error| error.to_string())
+    }
+}
+
+fn doubt(name: &str, error: Option<&ResolveError>) -> Warning {
+    let what = format!("it is unknown whether the machine of {name} still exists");
+    match error {
+        Some(error) => trouble(&what, error, EFFECT),
+        None => Warning::new(
+            format!("{what}: the cloud also denies this server's own machine"),
+            format!("Check that this server's credentials are for its own account. {EFFECT}"),
+        ),
     }
 }
 
