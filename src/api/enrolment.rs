@@ -14,6 +14,7 @@ pub enum Operation {
     /// Deletes a record, and with it a revocation.
     Forget(String),
     Tokens,
+    /// Only agents of 0.8 send this.
     CreateToken {
         ttl: Duration,
         uses: u32,

@@ -83,7 +83,8 @@ impl Issuer {
                 ..
             } => {
                 let token = join_token(self.clock.now_ms(), *ttl, *uses, name, *is_prefix)?;
-                self.create_token(server, token, operation.rights()).await
+                let rights = operation.rights().cloned().unwrap_or_default();
+                self.create_token(server, token, rights).await
             }
         }
     }
@@ -276,10 +277,8 @@ impl Issuer {
         let gone = records.filter(|it| !it.is_revoked && !self.is_running(&state, it));
         let gone = gone.take(FORGOTTEN_MAX).map(|it| it.name.to_string());
         let names: Vec<String> = gone.collect();
-        let mut writes = Vec::new();
-        for name in &names {
-            writes.push(self.change(server, Change::Forget(name.clone())));
-        }
+        let forget = |name| self.change(server, Change::Forget(name));
+        let writes: Vec<_> = names.iter().cloned().map(forget).collect();
         // A refusal means that the record has expired meanwhile.
         for written in join_all(writes).await {
             written?;
@@ -332,11 +331,9 @@ impl Issuer {
         &self,
         server: &impl Server,
         token: JoinToken,
-        rights: Option<&NodeRights>,
+        rights: NodeRights,
     ) -> Result<Value, NodeError> {
-        rights
-            .map_or(Ok(()), NodeRights::check)
-            .map_err(NodeError::Invalid)?;
+        rights.check().map_err(NodeError::Invalid)?;
         if !self.policy.current().settings.secure_join.allow_tokens {
             return Err(invalid("set secure_join.allow_tokens on the servers first"));
         }
@@ -346,11 +343,8 @@ impl Issuer {
         };
         let keys = self.token_keys(sha256(&text.secret));
         let digest = keys.first().copied().unwrap_or_default();
-        let mut shown = show_token(&digest, &token, rights);
-        let change = match rights {
-            Some(rights) => Change::AddGrantingToken(digest, token, rights.clone()),
-            None => Change::AddToken(digest, token),
-        };
+        let mut shown = show_token(&digest, &token, Some(&rights));
+        let change = Change::AddGrantingToken(digest, token, rights);
         self.write(server, change).await?;
         if let Some(fields) = shown.as_object_mut() {
             fields.insert("Token".to_owned(), text.reveal().into());

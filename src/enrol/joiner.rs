@@ -97,14 +97,10 @@ impl Joiner {
     }
 
     /// How to add a grant for this client. `field` is the grant as a rule has it, and `flag` as `token
-    /// create` takes it. Returns `None` if its method has no grants.
+    /// create` takes it. Returns `None` if its method has no grants, or is not known yet.
     pub fn grant_advice(&self, field: &str, flag: &str) -> Option<String> {
-        remedy::add_grant(
-            &self.client.config.node_name,
-            self.stored.method().as_ref(),
-            field,
-            flag,
-        )
+        let name = &self.client.config.node_name;
+        remedy::add_grant(name, &self.stored.method()?, field, flag)
     }
 
     /// Whether this client has another token, address, boot, pod or join sources than at its last renewal, or

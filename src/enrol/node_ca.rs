@@ -70,14 +70,8 @@ impl Issuer {
                 key: old.key.clone(),
                 created_ms: now_ms,
             };
-            self.change(
-                server,
-                Change::AddCa {
-                    ca,
-                    is_first: false,
-                },
-            )
-            .await?;
+            let is_first = false;
+            self.change(server, Change::AddCa { ca, is_first }).await?;
         }
         let state = self.raft.shared_state();
         for (ca, signer) in cas.iter().zip(cas.iter().skip(1)) {
@@ -86,15 +80,11 @@ impl Issuer {
                 .ca_links()
                 .any(|(signed_by, _)| *signed_by == signer_created_ms);
             if !is_linked && tls::may_sign_cas(&signer.certificate) {
-                let certificate = sign(ca, signer)?;
-                self.change(
-                    server,
-                    Change::LinkCa {
-                        signer_created_ms,
-                        certificate,
-                    },
-                )
-                .await?;
+                let link = Change::LinkCa {
+                    signer_created_ms,
+                    certificate: sign(ca, signer)?,
+                };
+                self.change(server, link).await?;
             }
         }
         Ok(())

@@ -284,36 +284,28 @@ pub(super) fn unlisted(group: &str, trouble: &Warning) -> Warning {
     Warning::new(line, &trouble.advice)
 }
 
-/// See [`super::Joiner::grant_advice`]. Credentials that version 0.7 has stored name no `method`.
+/// See [`super::Joiner::grant_advice`].
 pub(super) fn add_grant(
     name: &NodeName,
-    method: Option<&Method>,
+    method: &Method,
     field: &str,
     flag: &str,
 ) -> Option<String> {
-    let group = method.and_then(Method::group).unwrap_or("GROUP");
-    let to_rule = |rule: &str| {
-        format!(
-            "Run `quorate secure-join admit {flag} {group}`. If `quorate secure-join groups` shows the rule in \
-             a file, add `{field}` to {rule} in `secure_join.rules` on all servers, and run `quorate reload` on each."
-        )
-    };
-    let to_token = format!(
-        "Put a token from `quorate secure-join token create` with `{flag}` into the `token_file` of {name}. Repeat \
-         its other grants, which `quorate secure-join list` shows; it marks a policy that does not exist."
-    );
-    Some(match method {
-        Some(Method::AutoConfig | Method::AutoEncrypt) => return None,
-        Some(Method::JoinToken) => to_token,
-        Some(method) if let Some(group) = method.group() => {
-            to_rule(&format!("the rule of the group {group}"))
+    let (group, rule) = match method {
+        Method::AutoConfig | Method::AutoEncrypt => return None,
+        Method::JoinToken => {
+            return Some(format!(
+                "Put a token from `quorate secure-join token create` with `{flag}` into the `token_file` of {name}. Repeat \
+                 its other grants, which `quorate secure-join list` shows; it marks a policy that does not exist."
+            ));
         }
-        Some(method) => to_rule(&format!("the rule for `{}`", method.describe())),
-        None => format!(
-            "{} If it came by a join token instead: {to_token}",
-            to_rule("its rule")
-        ),
-    })
+        _ if let Some(group) = method.group() => (group, format!("the rule of the group {group}")),
+        Method::Platform(_) => ("GROUP", format!("the rule for `{}`", method.describe())),
+    };
+    Some(format!(
+        "Run `quorate secure-join admit {flag} {group}`. If `quorate secure-join groups` shows the rule in \
+         a file, add `{field}` to {rule} in `secure_join.rules` on all servers, and run `quorate reload` on each."
+    ))
 }
 
 fn switch_on(setting: &str) -> String {

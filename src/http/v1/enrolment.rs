@@ -134,20 +134,11 @@ fn new_token(body: &mut Loose, rights: NodeRights) -> Result<Operation, LooseErr
     let ttl = body.duration("TTL")?.unwrap_or(TOKEN_TTL);
     let (uses, is_prefix) = (body.number("Uses")?.unwrap_or(1), name.is_empty());
     let name = if is_prefix { prefix } else { name };
-    Ok(if rights.is_empty() {
-        Operation::CreateToken {
-            ttl,
-            uses,
-            name,
-            is_prefix,
-        }
-    } else {
-        Operation::CreateGrantingToken {
-            ttl,
-            uses,
-            name,
-            is_prefix,
-            rights,
-        }
+    Ok(Operation::CreateGrantingToken {
+        ttl,
+        uses,
+        name,
+        is_prefix,
+        rights,
     })
 }
