@@ -1,5 +1,9 @@
 //! The rules of `docs/backups.md`, one step at a time. `tests/model/restore` tries their orders.
 
+mod manifest;
+mod records;
+mod waits;
+
 use quorate_base::types::{ClusterId, RaftId};
 
 use super::decide::{Cause, Stage, decide};
