@@ -8,7 +8,7 @@ use quorate_api::{ApiCaller, Consistency, Criteria, Node as _, Select, Selection
 use quorate_base::tls::make::{Ca, CertificateParameters};
 use quorate_base::types::{ClusterId, Health, Service, SessionId, chain};
 use quorate_config::testing::dev_config;
-use quorate_server::protocol::{RaftMessage, call};
+use quorate_server::protocol::{RaftMessage, SurvivorStep, call};
 use quorate_state::testing::{check, key_op, lock, on_node, service, session, set};
 use quorate_state::{Answer, Applied, ChecksOf, Command, KvVerb, Query, SessionsOf};
 
@@ -333,6 +333,29 @@ async fn raft_message_with_a_client_or_node_certificate_is_refused() {
         let error = chain(&sent.await.map(drop).unwrap_err());
         assert!(error.contains("a server must present"), "{name}: {error}");
     }
+}
+
+#[tokio::test]
+async fn survivor_takes_steps_only_from_its_own_cluster() {
+    let ports = [
+        "--server-port=0",
+        "--serf-lan-port=0",
+        "--dns-port=-1",
+        "--http-port=-1",
+    ];
+    let agent = Agent::with_flags(&[&ports[..], &["--dev"]].concat()).await;
+    agent.wait_until_ready().await;
+    let (to, patience) = (agent.leader().await.unwrap(), Duration::from_mins(1));
+    let (member, stranger) = (agent.pool(), agent.pool().without_cluster());
+    let describe = async || call::survivor().send(member, to, patience).await.unwrap();
+    let raft_id = describe().await.raft_id;
+    let hold = || call::survivor_step(raft_id, SurvivorStep::Hold);
+
+    let error = chain(&hold().send(&stranger, to, patience).await.unwrap_err());
+    assert!(error.contains("only a server of this cluster"), "{error}");
+    assert!(!describe().await.is_held);
+    hold().send(member, to, patience).await.unwrap();
+    assert!(describe().await.is_held);
 }
 
 #[tokio::test]

@@ -261,6 +261,33 @@ async fn revoked_clients_of_a_later_cluster_hold_up_no_restore() {
 }
 
 #[tokio::test]
+#[ignore = "waits twice for an objection, and for the clients"]
+async fn enrolled_clients_hold_up_an_outdated_store_and_follow_once_they_are_overruled() {
+    const PATIENCE: Duration = Duration::from_mins(5);
+    let mut region = Region::start().await;
+    let [store, outdated] = ["store", "outdated"].map(|name| region.world.path(name));
+    region.lose_servers("terminated").await;
+    copy(&store, &outdated);
+    region.launch([4, 5, 6]).await;
+    region.returns_within(PATIENCE).await;
+    region.lose_servers("terminated").await;
+    std::fs::remove_dir_all(&store).unwrap();
+    std::fs::rename(&outdated, &store).unwrap();
+
+    // One server cannot restore before it has met the clients.
+    region.launch([9]).await;
+    let (server, client) = (&region.servers[0], region.clients[0].addr());
+    server.logged("restore-waiting").await;
+    let join = format!("/v1/agent/join/{client}?token={}", region.token);
+    server.put(&join, "").await;
+    server.logged("is outdated").await;
+    region.world.recover(9, "-force").await;
+    region.launch([10, 11]).await;
+    // Each client needs a certificate and a token that this successor accepts.
+    region.returns_within(PATIENCE).await;
+}
+
+#[tokio::test]
 #[ignore = "waits for the cloud's confirmation, and for the clients"]
 async fn group_of_new_servers_that_is_lost_too_does_not_block_the_next() {
     let mut region = Region::start().await;
