@@ -116,8 +116,12 @@ impl Sources {
 
     /// The configured sources that read local files.
     pub(super) fn of_files(&self) -> impl Iterator<Item = (SourceId, Query)> {
-        let numbered = (0..=u16::MAX).map(SourceId).zip(&self.entries);
+        let numbered = self.numbered();
         numbered.filter_map(|(id, source)| Some((id, source.of_files()?.clone())))
+    }
+
+    pub(super) fn numbered(&self) -> impl Iterator<Item = (SourceId, &Source)> {
+        (0..=u16::MAX).map(SourceId).zip(&self.entries)
     }
 
     pub(super) fn entry(&self, id: SourceId) -> Option<&Source> {

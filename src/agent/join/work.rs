@@ -58,11 +58,7 @@ pub(super) async fn resolve(
     own: BTreeSet<SocketAddr>,
     token: Token,
 ) -> Done {
-    let listed = tokio::time::timeout(RESOLVE_DEADLINE, lookup.source(&source, agents)).await;
-    let listed = listed.unwrap_or_else(|_elapsed| {
-        let reason = format!("no answer within {} s", RESOLVE_DEADLINE.as_secs());
-        Err(Unresolved::new(Kind::Timeout, reason))
-    });
+    let listed = list(&lookup, &source, agents).await;
     let found = |listed: &Listed| {
         let others = listed.addresses.iter().filter(|addr| !own.contains(addr));
         Found {
@@ -76,6 +72,19 @@ pub(super) async fn resolve(
         event: Event::Resolved { token, answer },
         detail: token.source().zip(Some(Detail::Lookup(listed))),
     }
+}
+
+/// Looks a source up within the deadline.
+pub(super) async fn list(
+    lookup: &Lookup,
+    source: &Source,
+    agents: usize,
+) -> Result<Listed, Unresolved> {
+    let listed = tokio::time::timeout(RESOLVE_DEADLINE, lookup.source(source, agents)).await;
+    listed.unwrap_or_else(|_elapsed| {
+        let reason = format!("no answer within {} s", RESOLVE_DEADLINE.as_secs());
+        Err(Unresolved::new(Kind::Timeout, reason))
+    })
 }
 
 const fn failure(unresolved: &Unresolved) -> Failure {
