@@ -55,6 +55,7 @@ pub(super) struct Node {
     address: String,
     datacenter: Option<String>,
     tagged_addresses: Option<BTreeMap<String, String>>,
+    #[serde(alias = "NodeMeta")]
     meta: Option<BTreeMap<String, String>>,
 }
 
@@ -62,13 +63,8 @@ pub(super) struct Node {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Listed {
-    #[serde(rename = "ID")]
-    id: Option<String>,
-    node: String,
-    address: String,
-    datacenter: Option<String>,
-    tagged_addresses: Option<BTreeMap<String, String>>,
-    node_meta: Option<BTreeMap<String, String>>,
+    #[serde(flatten)]
+    node: Node,
     #[serde(rename = "ServiceID")]
     service_id: String,
     #[serde(default)]
@@ -90,14 +86,6 @@ impl Healthy {
 
 impl Listed {
     pub(super) fn instance(self) -> Result<Instance, String> {
-        let node = Node {
-            id: self.id,
-            name: self.node,
-            address: self.address,
-            datacenter: self.datacenter,
-            tagged_addresses: self.tagged_addresses,
-            meta: self.node_meta,
-        };
         let service = Service {
             id: self.service_id,
             address: self.service_address,
@@ -105,7 +93,7 @@ impl Listed {
             tags: self.service_tags,
             meta: self.service_meta,
         };
-        with_service(node, service, CATALOG)
+        with_service(self.node, service, CATALOG)
     }
 }
 
