@@ -15,18 +15,8 @@ use super::nics::{Config, Id, Nic, PublicAddresses};
 
 const OPERATION: &str = "network interfaces, list";
 
-/// What is known about a machine besides its interfaces.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Machine {
-    pub(super) id: Option<String>,
-    pub(super) name: Option<String>,
-    pub(super) zone: Option<String>,
-    pub(super) state: Option<String>,
-    pub(super) tags: BTreeMap<String, String>,
-}
-
 /// Machines by lowercase id. Azure's APIs capitalise the same id inconsistently.
-pub(super) type Machines = HashMap<String, Machine>;
+pub(super) type Machines = HashMap<String, Instance>;
 
 /// The interfaces and machines of a subscription or scale set.
 #[derive(Debug)]
@@ -132,7 +122,7 @@ pub(super) fn add(
 
 /// Builds an instance without addresses. If `machine` is `None`, infers the id, name and power
 /// state from the network interfaces.
-fn describe(machine: Option<&Machine>, nics: &[Nic]) -> Instance {
+fn describe(machine: Option<&Instance>, nics: &[Nic]) -> Instance {
     let machine = machine.cloned().unwrap_or_default();
     let make = |nic: &Nic| {
         let owner = nic.properties.virtual_machine.as_ref();

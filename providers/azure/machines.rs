@@ -6,13 +6,12 @@ use azure_mgmt_compute::package_2024_07_01::models;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{Kind, ResolveError, Seen};
+use crate::{Instance, Kind, ResolveError, Seen};
 
-use super::join::{Machine, Machines, Resources};
+use super::join::{Machines, Resources};
 use super::keys::{Settings, Wanted};
 use super::session::Session;
-use super::transport::{self, Page};
-use super::{NAME, nics};
+use super::{NAME, nics, transport};
 
 const ALL: &str = "virtual machines, list all";
 const IN_GROUP: &str = "virtual machines, list";
@@ -27,18 +26,6 @@ const MODE_KEPT: Duration = Duration::from_mins(10);
 /// The compute API version for the requests that bypass the Azure SDK. It matches the version
 /// that the SDK uses.
 pub(super) const VERSION: &str = "2024-07-01";
-
-impl Page for models::VirtualMachineListResult {
-    fn next(&self) -> Option<&str> {
-        self.next_link.as_deref()
-    }
-}
-
-impl Page for models::VirtualMachineScaleSetVmListResult {
-    fn next(&self) -> Option<&str> {
-        self.next_link.as_deref()
-    }
-}
 
 /// Azure's error codes for a missing scale set or resource group. Status 404 alone is ambiguous:
 /// Azure also returns it for a missing or inaccessible subscription.
@@ -276,7 +263,7 @@ async fn in_uniform_set(
     Ok(machines)
 }
 
-fn machine(one: models::VirtualMachine) -> Option<(String, Machine)> {
+fn machine(one: models::VirtualMachine) -> Option<(String, Instance)> {
     let view = one.properties.and_then(|all| all.instance_view);
     let statuses = view.map_or_default(|view| view.statuses);
     known(one.resource, &one.zones, &statuses)
@@ -286,7 +273,7 @@ fn known(
     resource: models::Resource,
     zones: &[String],
     statuses: &[models::InstanceViewStatus],
-) -> Option<(String, Machine)> {
+) -> Option<(String, Instance)> {
     let id = resource.id?;
     let zone = match zones.first() {
         Some(zone) => format!("{}-{zone}", resource.location),
@@ -299,12 +286,13 @@ fn known(
         _ => serde_json::Map::new(),
     };
     let text = |(name, value): (String, Value)| Some((name, value.as_str()?.to_owned()));
-    let machine = Machine {
+    let machine = Instance {
         id: Some(id.clone()),
         name: resource.name,
         zone: Some(zone),
         state: state.map(str::to_owned),
         tags: pairs.into_iter().filter_map(text).collect(),
+        ..Instance::default()
     };
     Some((id.to_ascii_lowercase(), machine))
 }

@@ -12,7 +12,8 @@ use azure_core::auth::{AccessToken, TokenCredential};
 use azure_core::error::{Error, ErrorKind};
 use azure_core::headers::Headers;
 use azure_core::{
-    BytesStream, HttpClient, Request, Response, RetryOptions, StatusCode, TransportOptions,
+    BytesStream, Continuable, HttpClient, Request, Response, RetryOptions, StatusCode,
+    TransportOptions,
 };
 use azure_mgmt_compute::package_2024_07_01::Client;
 use futures_util::{Stream, StreamExt as _};
@@ -43,14 +44,8 @@ pub(super) async fn client(
     })
 }
 
-/// A page returned by an SDK list operation.
-pub(super) trait Page {
-    /// The link to the next page; `None` or empty at the end.
-    fn next(&self) -> Option<&str>;
-}
-
 /// Passes every page of an SDK list operation to `each`.
-pub(super) async fn pages<P: Page>(
+pub(super) async fn pages<P: Continuable<Continuation = String>>(
     session: &Session,
     operation: &'static str,
     mut stream: impl Stream<Item = Result<P, Error>> + Unpin,
@@ -60,8 +55,8 @@ pub(super) async fn pages<P: Page>(
     let mut pages = Pages::new(&rest, operation);
     while let Some(page) = stream.next().await {
         let page = page.map_err(|error| failure(operation, error))?;
-        if let Some(next) = page.next().filter(|next| !next.is_empty()) {
-            pages.turn(next)?;
+        if let Some(next) = page.continuation() {
+            pages.turn(&next)?;
         }
         each(page);
     }
