@@ -150,7 +150,7 @@ impl Transport {
             request.body,
         );
         let reply = call.exchange().await.map_err(|error| {
-            let is_silent = error.kind() == Kind::Timeout || error.context().iter().any(|(name, _)| *name == "host");
+            let is_silent = error.kind() == Kind::Timeout || error.detail("host").is_some();
             if !is_silent || !base.contains(".amazonaws.") {
                 return error;
             }

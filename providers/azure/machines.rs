@@ -33,9 +33,7 @@ const ABSENT: [&str; 2] = ["ResourceNotFound", "ResourceGroupNotFound"];
 
 /// Whether the error means that the subscription does not have the scale set or resource group.
 pub(super) fn is_absent(error: &ResolveError) -> bool {
-    let mut context = error.context().iter();
-    let is_unknown = context.any(|(name, text)| *name == "code" && ABSENT.contains(&text.as_str()));
-    error.operation() == GET_SET && is_unknown
+    error.operation() == GET_SET && ABSENT.contains(&error.detail("code").unwrap_or_default())
 }
 
 /// The error if no subscription has the scale set.

@@ -170,13 +170,12 @@ async fn state(session: &Session, lookup: Lookup<'_>, machine: &MachineId) -> Ma
     };
     let path = parts_of(lookup, machine, is_machine)?.join("/");
     let url = session.url(&path, machines::VERSION).await?;
-    let is_deleted =
-        |(name, text): &(&str, String)| *name == "code" && DELETED.contains(&text.as_str());
+    let is_deleted = |code: &str| DELETED.contains(&code);
     let found = match session
         .json::<Resource>("virtual machines, get", &url)
         .await
     {
-        Err(error) if error.is_not_found() && error.context().iter().any(is_deleted) => None,
+        Err(error) if error.is_not_found() && error.detail("code").is_some_and(is_deleted) => None,
         found => Some(found?.properties.vm_id),
     };
     Ok(MachineState::by_name(machine, found.as_deref()))

@@ -171,17 +171,21 @@ impl ResolveError {
         &self.context
     }
 
+    /// Returns the first detail with this name.
+    pub(crate) fn detail(&self, name: &str) -> Option<&str> {
+        let (_, detail) = self.context.iter().find(|(known, _)| *known == name)?;
+        Some(detail)
+    }
+
     /// Returns `true` if the API rejected the credentials. Returns `false` if they were never sent,
     /// for example because their file is missing. Only a rejection has an HTTP status.
     pub(crate) fn is_refused_login(&self) -> bool {
-        let is_reply = self.context.iter().any(|(name, _)| *name == STATUS);
-        self.kind == Kind::Credentials && is_reply
+        self.kind == Kind::Credentials && self.detail(STATUS).is_some()
     }
 
     /// Whether the API responded with status 404, as it does for something that was just deleted.
     pub(crate) fn is_not_found(&self) -> bool {
-        let mut context = self.context.iter();
-        context.any(|(name, status)| *name == STATUS && status == "404")
+        self.detail(STATUS) == Some("404")
     }
 
     /// If the API rejected the credentials, delays the next attempt by `pause`. Some vendors lock

@@ -116,6 +116,5 @@ async fn add_tasks(
 /// Whether the error means that the ECS cluster does not exist in the queried region. The cluster
 /// may still exist in another region.
 pub(super) fn is_absent(error: &ResolveError) -> bool {
-    let mut facts = error.context().iter();
-    facts.any(|(name, fact)| *name == "code" && fact == "ClusterNotFoundException")
+    error.detail("code") == Some("ClusterNotFoundException")
 }
