@@ -116,12 +116,9 @@ fn list<'r>(rest: &'r Rest<'_>, region: &str, [key, value]: [&str; 2]) -> Call<'
     if key.starts_with(SYSTEM_TAG_PREFIX) {
         return call;
     }
-    let call = call.query("Tag.1.Key", key);
-    if value.is_empty() {
-        call
-    } else {
-        call.query("Tag.1.Value", value)
-    }
+    let value = Some(value).filter(|value| !value.is_empty());
+    call.query("Tag.1.Key", key)
+        .optional_query("Tag.1.Value", value)
 }
 
 /// Sends `list` as a dry run, to check that the credentials have permission to list instances. The

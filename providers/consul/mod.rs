@@ -110,10 +110,8 @@ async fn nodes(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 async fn peers(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let mut call = rest.get(reply::PEERS, "v1/status/peers");
-    if let Some(datacenter) = rest.lookup().query.value("datacenter") {
-        call = call.query("dc", datacenter);
-    }
+    let call = rest.get(reply::PEERS, "v1/status/peers");
+    let call = call.optional_query("dc", rest.lookup().value("datacenter"));
     let list: Vec<String> = call.json().await?;
     let instances = list.iter().map(|peer| reply::peer(peer));
     add(rest, reply::PEERS, instances, seen);
@@ -123,16 +121,11 @@ async fn peers(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 /// Adds the parameters that every list accepts.
 fn common(mut call: Call<'_>) -> Call<'_> {
     let lookup = call.rest().lookup();
-    for (name, key) in [
-        ("dc", "datacenter"),
-        ("ns", "namespace"),
-        ("partition", "partition"),
-        ("filter", "filter"),
-    ] {
-        if let Some(value) = lookup.value(key) {
-            call = call.query(name, &value);
-        }
-    }
+    call = call
+        .optional_query("dc", lookup.value("datacenter"))
+        .optional_query("ns", lookup.value("namespace"))
+        .optional_query("partition", lookup.value("partition"))
+        .optional_query("filter", lookup.value("filter"));
     for pair in lookup.query.items("node_meta") {
         call = call.query("node-meta", pair);
     }

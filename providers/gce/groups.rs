@@ -104,19 +104,14 @@ async fn add(
     let path = format!("{place}/instanceGroupManagers/{group}/listManagedInstances");
     let path = session.path(&path);
     let mut pages = Pages::new(rest, LIST);
-    let mut token = String::new();
+    let mut token: Option<String> = None;
     loop {
         let page: Page = session
             .request(|rest| {
-                let call = rest
-                    .post(LIST, &path)
+                rest.post(LIST, &path)
                     .query("maxResults", PAGE_SIZE)
-                    .query("fields", "managedInstances/instance,nextPageToken");
-                if token.is_empty() {
-                    call
-                } else {
-                    call.query("pageToken", &token)
-                }
+                    .query("fields", "managedInstances/instance,nextPageToken")
+                    .optional_query("pageToken", token.as_ref())
             })
             .await?;
         let created = page.managed_instances.into_iter();
@@ -126,10 +121,8 @@ async fn add(
                 .ok_or_else(|| invalid("an instance without a zone"))?;
             members.insert(member);
         }
-        token = page.next_page_token.unwrap_or_default();
-        if token.is_empty() {
-            return Ok(());
-        }
-        pages.turn(&token)?;
+        token = page.next_page_token.filter(|next| !next.is_empty());
+        let Some(next) = &token else { return Ok(()) };
+        pages.turn(next)?;
     }
 }

@@ -92,10 +92,8 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     let token = lookup.needed_secret("api_token").await?;
     let rest = rest.with_bearer(&token);
     let named = named_network(&rest).await?;
-    let mut call = rest.get(SERVERS, "v1/servers").query("per_page", PAGE);
-    if let Some(selector) = lookup.query.value("label_selector") {
-        call = call.query("label_selector", selector);
-    }
+    let call = rest.get(SERVERS, "v1/servers").query("per_page", PAGE);
+    let call = call.optional_query("label_selector", lookup.query.value("label_selector"));
     let add = |page: Page| {
         let servers = page.servers.into_iter();
         seen.instances

@@ -66,17 +66,12 @@ impl List {
         let mut pages = Pages::new(rest, self.operation);
         let mut next: Option<String> = None;
         loop {
-            let mut call = rest.get(self.operation, &self.path).query("limit", PAGE);
-            let selectors = [
-                ("labelSelector", &self.label_selector),
-                ("fieldSelector", &self.field_selector),
-                ("continue", &next),
-            ];
-            for (name, value) in selectors {
-                if let Some(value) = value {
-                    call = call.query(name, value);
-                }
-            }
+            let call = rest
+                .get(self.operation, &self.path)
+                .query("limit", PAGE)
+                .optional_query("labelSelector", self.label_selector.as_ref())
+                .optional_query("fieldSelector", self.field_selector.as_ref())
+                .optional_query("continue", next.as_ref());
             let reply = call.exchange().await?;
             if reply.status == 410 && next.is_some() {
                 return Ok(false);

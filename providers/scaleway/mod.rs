@@ -140,14 +140,11 @@ async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveE
 
 async fn servers(rest: &Rest<'_>, zone: &str) -> Result<Vec<reply::Server>, ResolveError> {
     let path = format!("instance/v1/zones/{}/servers", escape(zone));
-    let mut call = rest
+    let call = rest
         .get(SERVERS, &path)
-        .query("per_page", &PAGE.to_string());
-    for (key, name) in [("tag_name", "tags"), ("project", "project")] {
-        if let Some(value) = rest.lookup().value(key) {
-            call = call.query(name, &value);
-        }
-    }
+        .query("per_page", &PAGE.to_string())
+        .optional_query("tags", rest.lookup().value("tag_name"))
+        .optional_query("project", rest.lookup().value("project"));
     all(call, |page: reply::Servers| page.servers).await
 }
 

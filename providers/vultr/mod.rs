@@ -76,16 +76,15 @@ async fn list(
     path: &str,
     instances: &mut Vec<Instance>,
 ) -> Result<(), ResolveError> {
-    let wanted = ["tag", "region"].map(|key| rest.lookup().query.value(key));
-    let mut first = rest.get(operation, path).query("per_page", PAGE);
-    for (name, value) in ["tag", "region"].into_iter().zip(wanted) {
-        if let Some(value) = value {
-            first = first.query(name, value);
-        }
-    }
+    let [tag, region] = ["tag", "region"].map(|key| rest.lookup().query.value(key));
+    let first = rest
+        .get(operation, path)
+        .query("per_page", PAGE)
+        .optional_query("tag", tag)
+        .optional_query("region", region);
     let add = |page: reply::Page| {
         let machines = page.instances.into_iter();
-        instances.extend(machines.map(|one| one.instance(operation, wanted)));
+        instances.extend(machines.map(|one| one.instance(operation, [tag, region])));
         Some(page.meta.links.next).filter(|next| !next.is_empty())
     };
     first.each_page("cursor", add).await

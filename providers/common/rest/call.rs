@@ -61,6 +61,14 @@ impl<'r> Call<'r> {
         self
     }
 
+    /// Like [`Call::query`], if there is a value.
+    pub(crate) fn optional_query(self, name: &str, value: Option<impl AsRef<str>>) -> Self {
+        match value {
+            Some(value) => self.query(name, value.as_ref()),
+            None => self,
+        }
+    }
+
     /// Like [`Call::query`], but replaces an existing value.
     #[must_use]
     pub fn only_query(mut self, name: &str, value: &str) -> Self {
