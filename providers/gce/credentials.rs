@@ -40,16 +40,6 @@ pub(super) enum Source {
     },
 }
 
-impl std::fmt::Debug for Source {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Machine => "Machine",
-            Self::User(_) => "User",
-            Self::Library { .. } => "Library",
-        })
-    }
-}
-
 #[derive(Deserialize)]
 pub(super) struct User {
     client_id: String,

@@ -16,7 +16,7 @@ use super::sdk::LOOKUP_SCOPE;
 const ENDPOINT: &str = "https://compute.googleapis.com";
 
 /// An API client for one project. Clones share the access token.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct Session<'a> {
     rest: Rest<'a>,
     source: Arc<Source>,

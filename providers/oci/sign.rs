@@ -2,7 +2,6 @@
 //! <https://docs.oracle.com/en-us/iaas/Content/API/Concepts/signingrequests.htm> (accessed in
 //! 2026).
 
-use std::fmt;
 use std::time::SystemTime;
 
 use base64::Engine as _;
@@ -21,12 +20,6 @@ use crate::common::io::Request;
 pub(super) struct Rsa {
     pub(super) id: String,
     pub(super) key: KeyPair,
-}
-
-impl fmt::Debug for Rsa {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Rsa(****)")
-    }
 }
 
 /// Parses an unencrypted private key in PEM.
