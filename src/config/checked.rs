@@ -196,7 +196,7 @@ impl Config {
     /// and credentials are redacted.
     pub fn describe(&self) -> Value {
         let mut shown = Map::new();
-        for setting in SETTINGS {
+        for setting in SETTINGS.iter() {
             if let Some(show) = setting.show {
                 put(&mut shown, setting.key, show(self));
             }

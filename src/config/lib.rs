@@ -353,7 +353,7 @@ fn is_dev(text: Option<&str>, report: &mut Report) -> bool {
 }
 
 fn add_defaults(dev: bool, layers: &mut Layers<'_>) {
-    for setting in SETTINGS {
+    for setting in SETTINGS.iter() {
         if let Some(default) = setting.default {
             layers.add_value(setting, Tree::Text(default.to_owned()), &Place::Default);
         }

@@ -79,6 +79,8 @@ pub(crate) use setting::{ANY_PORT, Empty, Verdict};
 pub use setting::{Kind, Setting};
 pub(super) use without_effect::unmet_need;
 
+use std::sync::LazyLock;
+
 use super::machine::Machine;
 use super::merged::Merged;
 use super::report::Report;
@@ -109,34 +111,13 @@ const PARTS: &[(&[Setting], &str)] = &[
     (telemetry::ROWS, "Metrics"),
 ];
 
-static TABLE: [Setting; count()] = joined();
-
 /// Every setting that has an effect, in the order of `--help`.
-pub const SETTINGS: &[Setting] = &TABLE;
-
-const fn count() -> usize {
-    let (mut parts, mut count) = (PARTS, 0);
-    while let [(rows, ..), rest @ ..] = parts {
-        (parts, count) = (rest, count + rows.len());
-    }
-    count
-}
-
-#[expect(clippy::indexing_slicing, reason = "runs in the compiler")]
-#[expect(clippy::large_stack_arrays, reason = "runs in the compiler")]
-const fn joined() -> [Setting; count()] {
-    let mut table = [identity::ROWS[0]; count()];
-    let (mut parts, mut at) = (PARTS, 0);
-    while let [part, rest @ ..] = parts {
-        let (mut rows, heading) = *part;
-        while let [row, rest @ ..] = rows {
-            table[at] = Setting { heading, ..*row };
-            (rows, at) = (rest, at + 1);
-        }
-        parts = rest;
-    }
-    table
-}
+pub static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
+    let parts = PARTS.iter();
+    let rows =
+        parts.flat_map(|&(rows, heading)| rows.iter().map(move |row| Setting { heading, ..*row }));
+    rows.collect()
+});
 
 /// Returns every recognized setting: first [`SETTINGS`], then the Consul settings that have no
 /// effect in Quorate.
@@ -167,7 +148,7 @@ pub(super) fn read(
     reader.config.dev = dev;
     unsupported::check(&mut reader);
     bootstrap::check(&mut reader);
-    for setting in SETTINGS {
+    for setting in SETTINGS.iter() {
         reader.setting = setting;
         (setting.store)(&mut reader);
     }

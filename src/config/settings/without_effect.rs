@@ -13,7 +13,7 @@ use crate::{Config, parse_duration};
 /// Reports the settings without effect. Those that lack the same thing share a warning.
 pub(super) fn check(reader: &mut Reader<'_>) {
     let mut keys_by_need = BTreeMap::<_, Vec<&str>>::new();
-    for setting in SETTINGS {
+    for setting in SETTINGS.iter() {
         if let Some(need) = unmet_need(setting, &reader.config, reader.merged) {
             let keys = keys_by_need
                 .entry((need.when, need.consequence))

@@ -138,7 +138,7 @@ fn invalid_value_is_rejected_by_every_validated_setting() {
             || (key.starts_with("tls.") && key.ends_with("_file"))
             || (key.starts_with("tls.") && key.ends_with("_path"))
     };
-    for setting in SETTINGS {
+    for setting in SETTINGS.iter() {
         let value = match setting.kind {
             Kind::Switch => continue,
             _ if setting.is_nested || takes_all(setting.key) => continue,

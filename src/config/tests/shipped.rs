@@ -68,7 +68,7 @@ fn reference() -> String {
     );
     let mut group = None;
     let mut blocks: Vec<&str> = Vec::new();
-    for setting in SETTINGS {
+    for setting in SETTINGS.iter() {
         let mut outer: Vec<&str> = setting.key.split('.').collect();
         outer.pop();
         while !outer.starts_with(&blocks) {
