@@ -45,17 +45,9 @@ fn parse_radix(sign: &str, digits: &str, radix: u32) -> Option<Tree> {
 /// refused.
 fn parse_float(text: &str) -> Option<Tree> {
     let digits = text.strip_prefix('-').unwrap_or(text);
-    let (mantissa, exponent) = match digits.split_once(['e', 'E']) {
-        Some((mantissa, exponent)) => (mantissa, Some(exponent)),
-        None => (digits, None),
-    };
-    let (whole, fraction) = match mantissa.split_once('.') {
-        Some((whole, fraction)) => (whole, Some(fraction)),
-        None => (mantissa, None),
-    };
-    let exponent = exponent.map(|text| text.strip_prefix(['+', '-']).unwrap_or(text));
-    let parts = [Some(whole), fraction, exponent];
-    if !parts.into_iter().flatten().all(is_digits) {
+    // Rust would also accept `.5`, `5.` and `inf`.
+    let mantissa = digits.split(['e', 'E']).next()?;
+    if !mantissa.split('.').all(is_digits) {
         return None;
     }
     let number: f64 = text.parse().ok()?;

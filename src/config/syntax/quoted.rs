@@ -53,44 +53,34 @@ fn copy_interpolation(
 }
 
 fn hcl_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
-    let character = match cursor.peek() {
-        Some('a') => '\u{7}',
-        Some('v') => '\u{b}',
-        Some('x') => return hex_escape(cursor, pos, 2),
-        Some('U') => return hex_escape(cursor, pos, 8),
-        Some('0'..='7') => return octal_escape(cursor, pos),
-        Some('"') => '"',
-        Some('\\') => '\\',
-        Some('b') => '\u{8}',
-        Some('f') => '\u{c}',
-        Some('n') => '\n',
-        Some('r') => '\r',
-        Some('t') => '\t',
-        Some('u') => return hex_escape(cursor, pos, 4),
-        _ => {
-            return fail_at(
-                pos,
-                "unknown escape in a string; double a literal backslash",
-            );
-        }
-    };
-    cursor.next();
-    Ok(character)
+    if matches!(cursor.peek(), Some('0'..='7')) {
+        let character = take_code(cursor, 3, 8).and_then(char::from_u32);
+        return character.map_or_else(|| fail_at(pos, "an octal escape needs three digits"), Ok);
+    }
+    match cursor.next() {
+        Some(character @ ('"' | '\\')) => Ok(character),
+        Some('a') => Ok('\u{7}'),
+        Some('b') => Ok('\u{8}'),
+        Some('f') => Ok('\u{c}'),
+        Some('n') => Ok('\n'),
+        Some('r') => Ok('\r'),
+        Some('t') => Ok('\t'),
+        Some('v') => Ok('\u{b}'),
+        Some('x') => hex_escape(cursor, pos, 2),
+        Some('u') => hex_escape(cursor, pos, 4),
+        Some('U') => hex_escape(cursor, pos, 8),
+        _ => fail_at(
+            pos,
+            "unknown escape in a string; double a literal backslash",
+        ),
+    }
 }
 
 fn hex_escape(cursor: &mut Cursor<'_>, pos: Position, len: usize) -> Result<char, SyntaxError> {
-    cursor.next();
     let code = take_code(cursor, len, 16);
     match code.and_then(char::from_u32) {
         Some(found) => Ok(found),
         None => fail_at(pos, "the escape is not a Unicode character"),
-    }
-}
-
-fn octal_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
-    match take_code(cursor, 3, 8).and_then(char::from_u32) {
-        Some(found) => Ok(found),
-        None => fail_at(pos, "an octal escape needs three digits"),
     }
 }
 

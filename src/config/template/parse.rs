@@ -62,17 +62,15 @@ pub(super) fn parse(text: &str) -> Result<Vec<Node>, String> {
     let mut is_trimmed = false;
     while let Some((before, after)) = rest.split_once("{{") {
         let (inside, after) = cut_action(after)?;
-        let (inside, trims_before) = match inside.strip_prefix("- ") {
-            Some(inside) => (inside, true),
-            None => (inside, false),
-        };
-        push_text(&mut nodes, before, is_trimmed, trims_before);
-        let (inside, trims_after) = match inside.strip_suffix(" -") {
-            Some(inside) => (inside, true),
-            None => (inside, false),
-        };
-        (rest, is_trimmed) = (after, trims_after);
-        action(inside.trim(), false, &mut open, &mut nodes)?;
+        push_text(&mut nodes, before, is_trimmed, inside.starts_with("- "));
+        let inside = inside.trim_prefix("- ");
+        (rest, is_trimmed) = (after, inside.ends_with(" -"));
+        action(
+            inside.trim_suffix(" -").trim(),
+            false,
+            &mut open,
+            &mut nodes,
+        )?;
     }
     push_text(&mut nodes, rest, is_trimmed, false);
     if open.is_empty() {
