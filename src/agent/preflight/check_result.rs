@@ -1,6 +1,6 @@
 //! The result of one check.
 
-use quorate_base::types::chain;
+use quorate_base::types::{Warning, chain};
 use quorate_directory::remedy;
 use quorate_providers::{Kind, ResolveError};
 
@@ -93,6 +93,11 @@ impl Check {
 
     pub fn failed(self, detail: impl Into<String>) -> CheckResult {
         self.found(Outcome::Failed, detail)
+    }
+
+    /// A finding in the words with which a running agent would warn.
+    pub(super) fn of_warning(self, outcome: Outcome, warning: Warning) -> CheckResult {
+        self.found(outcome, warning.line).advising(&*warning.advice)
     }
 
     pub(super) fn failed_with(self, error: &ResolveError) -> CheckResult {

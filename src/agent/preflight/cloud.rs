@@ -5,7 +5,7 @@ use quorate_config::ProofKind;
 use quorate_directory::{Finding, Verdict};
 use quorate_providers::{MachineId, OwnCloud, PROVIDERS, Place};
 
-use super::{Check, CheckResult, Subject, patiently};
+use super::{Check, CheckResult, Outcome, Subject, patiently};
 use crate::cloud::listed::listed_server;
 
 pub(super) async fn check(subject: &Subject) -> Vec<CheckResult> {
@@ -52,7 +52,7 @@ async fn by_list(subject: &Subject) -> Option<CheckResult> {
             "{} of {}, in the zone {:?}",
             own.id, own.provider, own.zone
         )),
-        Err(warning) => Check::Place.failed(warning.line).advising(&*warning.advice),
+        Err(warning) => Check::Place.of_warning(Outcome::Failed, warning),
     })
 }
 

@@ -6,7 +6,7 @@ use quorate_base::tls::Tls;
 use quorate_config::ProofKind;
 use quorate_enrol::{Client, NoToken, Rules};
 
-use super::{Check, CheckResult, Subject, patiently};
+use super::{Check, CheckResult, Outcome, Subject, patiently};
 
 pub(super) async fn check(subject: &Subject) -> CheckResult {
     let trial = Box::pin(async {
@@ -84,8 +84,6 @@ async fn verifiers(subject: &Subject) -> CheckResult {
             }
             Check::Enrolment.passed(lines.join("; "))
         }
-        Err(warning) => Check::Enrolment
-            .failed(warning.line)
-            .advising(&*warning.advice),
+        Err(warning) => Check::Enrolment.of_warning(Outcome::Failed, warning),
     }
 }

@@ -79,11 +79,7 @@ fn unloaded_files(subject: &Subject) -> Option<CheckResult> {
     let dir = subject.config.data_dir.as_deref();
     let loaded = changed_files::loaded_files(dir.filter(|_| subject.is_running())?)?;
     let warning = changed_files::warning(&loaded.changed())?;
-    Some(
-        Check::Loaded
-            .warning(warning.line)
-            .advising(&*warning.advice),
-    )
+    Some(Check::Loaded.of_warning(Outcome::Warning, warning))
 }
 
 /// Fails a loopback address if one of `peers` is on another machine.
@@ -92,11 +88,7 @@ pub(super) fn on_loopback(subject: &Subject, peers: &BTreeSet<SocketAddr>) -> Op
     let warning = loopback_warning("this agent", own, peers.iter().copied(), || {
         subject.host.addresses()
     })?;
-    Some(
-        Check::Address
-            .failed(warning.line)
-            .advising(&*warning.advice),
-    )
+    Some(Check::Address.of_warning(Outcome::Failed, warning))
 }
 
 async fn ports(subject: &Subject, advertised: &str) -> CheckResult {
@@ -147,9 +139,7 @@ fn data_dir(subject: &Subject) -> CheckResult {
     let user = user.map_or_else(|| format!("the user {uid}"), |user| user.name);
     let volatile = volatile_data(dir).filter(|_| subject.is_server());
     match tried {
-        Ok(()) if let Some(risk) = volatile => {
-            Check::DataDir.warning(risk.line).advising(&*risk.advice)
-        }
+        Ok(()) if let Some(risk) = volatile => Check::DataDir.of_warning(Outcome::Warning, risk),
         Ok(()) => Check::DataDir.passed(format!("{user} can write to {}", dir.display())),
         Err(error) => Check::DataDir.failed(chain(&error)),
     }

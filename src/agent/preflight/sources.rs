@@ -133,9 +133,7 @@ fn blame_bind_addr(subject: &Subject, listed: &Listed, finding: CheckResult) -> 
         Outcome::Failed => Outcome::Failed,
         _ => Outcome::Warning,
     };
-    Check::Join
-        .found(outcome, warning.line)
-        .advising(&*warning.advice)
+    Check::Join.of_warning(outcome, warning)
 }
 
 /// `is_missing` says that this agent is a server which no source lists.
