@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quorate_base::types::{MemberStatus, RaftId};
+use quorate_base::types::{MemberStatus, RaftId, join_with};
 
 use super::{Peer, Server, holder};
 
@@ -44,16 +44,14 @@ pub fn breaks_quorum(own: RaftId, peers: &[Peer], servers: &[Server]) -> Option<
 
 impl fmt::Display for QuorumBreaks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("leaving would break the quorum: the remaining voters would be ")?;
-        for (place, (name, is_alive)) in self.rest.iter().enumerate() {
-            let separator = if place == 0 { "" } else { ", " };
-            let status = if *is_alive { "alive" } else { "missing" };
-            write!(f, "{separator}{name} ({status})")?;
-        }
-        let needed = self.rest.len() / 2 + 1;
+        let voters = self.rest.iter().map(|(name, is_alive)| {
+            format!("{name} ({})", if *is_alive { "alive" } else { "missing" })
+        });
+        let (voters, needed) = (join_with(voters, ", "), self.rest.len() / 2 + 1);
         write!(
             f,
-            ", of which {needed} must be alive; restart or remove the missing voters first, stop \
+            "leaving would break the quorum: the remaining voters would be {voters}, \
+             of which {needed} must be alive; restart or remove the missing voters first, stop \
              this server instead (it stays a voter), or leave anyway with `quorate leave -force`"
         )
     }

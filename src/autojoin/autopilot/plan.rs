@@ -60,13 +60,8 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
         };
         // Several voters may leave at the same time. Count the other leaving voters towards the
         // quorum as long as they respond, so that they can commit each other's removal.
-        let may_go = match cause {
-            Cause::Left => {
-                keeps_quorum_counting(view, peer, |rest| is_leaving_but_responsive(view, rest))
-            }
-            _ => keeps_quorum(view, peer),
-        };
-        if peer.is_voter && !may_go {
+        let counts = |other: &Peer| cause == Cause::Left && is_leaving_but_responsive(view, other);
+        if peer.is_voter && !keeps_quorum(view, peer, counts) {
             return None;
         }
         Some(Duty::Remove {
@@ -77,13 +72,8 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
 }
 
 /// Returns whether a majority of the other voters is alive, so that they can commit the removal of
-/// `without` and keep a quorum.
-fn keeps_quorum(view: &View, without: &Peer) -> bool {
-    keeps_quorum_counting(view, without, |_| false)
-}
-
-/// Like [`keeps_quorum`], but voters for which `counts` is true also count as alive.
-fn keeps_quorum_counting(view: &View, without: &Peer, counts: impl Fn(&Peer) -> bool) -> bool {
+/// `without` and keep a quorum. Voters for which `counts` is true also count as alive.
+fn keeps_quorum(view: &View, without: &Peer, counts: impl Fn(&Peer) -> bool) -> bool {
     let rest = || {
         view.peers
             .iter()
@@ -179,7 +169,7 @@ fn dead_voter(view: &View, has_successor: bool) -> Option<RaftId> {
     let may_go =
         view.config.cleanup_dead_servers && !is_wanted && (is_spare || (is_odd && has_successor));
     let alive = voters().filter(|peer| !is_dead(view, peer)).count();
-    let dead = voters().find(|peer| is_dead(view, peer) && keeps_quorum(view, peer))?;
+    let dead = voters().find(|peer| is_dead(view, peer) && keeps_quorum(view, peer, |_| false))?;
     (may_go && alive * 2 > count).then_some(dead.raft_id)
 }
 

@@ -112,12 +112,9 @@ fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
         return Some(No::Heard(cluster));
     }
     let expectation = view.own.expectation;
-    let agrees = match expectation {
-        setting if !setting.is_set() => true,
-        Expectation::Servers(expect) => usize::try_from(expect) == Ok(proposal.members.len()),
-        Expectation::Nothing => true,
-    };
-    if !agrees {
+    if let Expectation::Servers(expect @ 1..) = expectation
+        && usize::try_from(expect) != Ok(proposal.members.len())
+    {
         return Some(No::Expects(expectation));
     }
     let is_named = proposal
