@@ -4,7 +4,6 @@ use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
 use quorate_agent::preflight::{self, Check, CheckResult, Outcome};
 use quorate_base::types::hide_secrets;
 use quorate_config::{self as config, Config, Mode, Unchecked};
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::agent::check_query;
@@ -30,9 +29,11 @@ pub(super) fn command() -> Command {
 pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {
     let is_json = Format::from_arg_matches(matches).is_ok_and(Format::is_json);
     let mut findings = Vec::new();
-    let mut report = |finding: CheckResult| {
+    let mut report = |mut finding: CheckResult| {
+        finding.detail = hide_secrets(&finding.detail);
+        finding.remedy = finding.remedy.as_deref().map(hide_secrets);
         if !is_json {
-            world.out.line(Row::new(&finding).text());
+            world.out.line(finding.to_string());
             world.out.flush();
         }
         findings.push(finding);
@@ -48,11 +49,8 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     };
     let failed = count(Outcome::Failed);
     if is_json {
-        let checks: Vec<Row> = findings.iter().map(Row::new).collect();
-        print_json(
-            &json!({"Version": VERSION, "Failed": failed, "Checks": checks}),
-            world,
-        )?;
+        let all = json!({"Version": VERSION, "Failed": failed, "Checks": findings});
+        print_json(&all, world)?;
     } else {
         let (passed, unknown) = (count(Outcome::Passed), count(Outcome::Unknown));
         world.out.line(format!(
@@ -88,9 +86,9 @@ fn load(matches: &ArgMatches, report: &mut impl FnMut(CheckResult)) -> Option<Co
             Some(loaded.config)
         }
         Err(errors) => {
-            errors
-                .iter()
-                .for_each(|error| report(Check::Settings.failed(error.to_string())));
+            for error in errors.iter() {
+                report(Check::Settings.failed(error.to_string()));
+            }
             None
         }
     }
@@ -108,37 +106,6 @@ fn role(config: &Config) -> String {
         }
         Mode::Server => {
             format!("server {node}; without bootstrap_expect, it only joins a cluster that exists")
-        }
-    }
-}
-
-/// A check's result as it is printed, without secrets.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Row {
-    pub(super) check: String,
-    pub(super) outcome: String,
-    detail: String,
-    remedy: Option<String>,
-}
-
-impl Row {
-    fn new(finding: &CheckResult) -> Self {
-        Self {
-            check: finding.check.as_str().to_owned(),
-            outcome: finding.outcome.as_str().to_owned(),
-            detail: hide_secrets(&finding.detail),
-            remedy: finding.remedy.as_deref().map(hide_secrets),
-        }
-    }
-
-    pub(super) fn text(&self) -> String {
-        let is_failed = self.outcome == Outcome::Failed.as_str();
-        let outcome = if is_failed { "FAILED" } else { &self.outcome };
-        let line = format!("{outcome:<8} {:<10} {}", self.check, self.detail);
-        match &self.remedy {
-            Some(remedy) => format!("{line}\n{:<8} {:<10} {remedy}", "", "to do"),
-            None => line,
         }
     }
 }

@@ -1,11 +1,15 @@
 //! The result of one check.
 
+use std::fmt;
+
 use quorate_base::types::{Warning, chain};
 use quorate_directory::remedy;
 use quorate_providers::{Kind, ResolveError};
+use serde::{Deserialize, Serialize};
 
 /// What was tried.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Check {
     Settings,
     Address,
@@ -22,9 +26,13 @@ pub enum Check {
     Store,
     Backup,
     Enrolment,
+    /// A check of a later version, whose report `setup` may read.
+    #[serde(other)]
+    Other,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     Passed,
     /// The settings do not ask for it.
@@ -36,7 +44,8 @@ pub enum Outcome {
     Failed,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub struct CheckResult {
     pub check: Check,
     pub outcome: Outcome,
@@ -46,26 +55,6 @@ pub struct CheckResult {
 }
 
 impl Check {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Settings => "settings",
-            Self::Address => "address",
-            Self::DataDir => "data-dir",
-            Self::Loaded => "loaded",
-            Self::File => "file",
-            Self::Secret => "secret",
-            Self::Place => "place",
-            Self::Notices => "notices",
-            Self::Machines => "machines",
-            Self::Join => "join",
-            Self::Peer => "peer",
-            Self::Clock => "clock",
-            Self::Store => "store",
-            Self::Backup => "backup",
-            Self::Enrolment => "enrolment",
-        }
-    }
-
     pub(super) fn found(self, outcome: Outcome, detail: impl Into<String>) -> CheckResult {
         CheckResult {
             check: self,
@@ -114,14 +103,21 @@ impl Outcome {
             _ => Self::Failed,
         }
     }
+}
 
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Passed => "passed",
-            Self::Skipped => "skipped",
-            Self::Unknown => "unknown",
-            Self::Warning => "warning",
-            Self::Failed => "failed",
+/// One line, and a second one with the remedy.
+impl fmt::Display for CheckResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Serde writes a variant's name to a formatter.
+        let check = fmt::from_fn(|f| self.check.serialize(f));
+        let outcome = fmt::from_fn(|f| match self.outcome {
+            Outcome::Failed => f.pad("FAILED"),
+            other => other.serialize(f),
+        });
+        write!(f, "{outcome:<8} {check:<10} {}", self.detail)?;
+        match &self.remedy {
+            Some(remedy) => write!(f, "\n{:<8} {:<10} {remedy}", "", "to do"),
+            None => Ok(()),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Output;
 
 use quorate_agent::is_member;
-use quorate_agent::preflight::{Check, Outcome};
+use quorate_agent::preflight::{Check, CheckResult, Outcome};
 use serde::Deserialize;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::process::Command;
@@ -16,13 +16,12 @@ use super::change::{Change, Kind, Owner};
 use super::plan::Plan;
 use super::{CONFIG_DIR, USER, VARIABLES, service};
 use crate::cli::World;
-use crate::cli::preflight::Row;
 use crate::cli::process::command_as;
 
 #[derive(Deserialize)]
 struct Report {
     #[serde(rename = "Checks")]
-    checks: Vec<Row>,
+    checks: Vec<CheckResult>,
 }
 
 /// Prints failures and warnings. With `waits`, a failure outside this machine is no error, because
@@ -43,45 +42,34 @@ pub(super) async fn run(
     let rows = check(plan, world)
         .await
         .map_err(|error| format!("cannot run preflight: {error}"))?;
-    let has = |row: &Row, outcome: Outcome| row.outcome == outcome.as_str();
-    // Files that the agent has not loaded are about to be loaded.
-    for row in rows
-        .iter()
-        .filter(|row| row.check != Check::Loaded.as_str())
-    {
-        if has(row, Outcome::Failed)
-            || has(row, Outcome::Warning)
-            || row.check == Check::Address.as_str()
-        {
-            world.out.line(row.text());
+    for row in &rows {
+        let is_problem = matches!(row.outcome, Outcome::Failed | Outcome::Warning);
+        // Files that the agent has not loaded are about to be loaded.
+        if is_problem && row.check != Check::Loaded || row.check == Check::Address {
+            world.out.line(row.to_string());
         }
     }
-    let mut local = vec![Check::Settings, Check::Address, Check::DataDir, Check::File];
-    local.extend(
-        plan.next
-            .secret
-            .command
-            .0
-            .is_empty()
-            .then_some(Check::Secret),
-    );
+    let is_local = |row: &CheckResult| match row.check {
+        Check::Settings | Check::Address | Check::DataDir | Check::File => true,
+        Check::Secret => plan.next.secret.command.0.is_empty(),
+        _ => false,
+    };
     // A single peer may be restarting, and a member that is cut off has to be changeable.
-    let is_peer = |row: &Row| row.check == Check::Peer.as_str();
+    let has_passed = |row: &CheckResult| row.check == Check::Peer && row.outcome == Outcome::Passed;
     // But settings that they all refuse would take a ready agent out, and a new secret file any agent.
     let keeps_secret = plan.new_files().all(|file| file.kind != Kind::Secret);
     let excuses_peers =
         !is_ready && keeps_secret && plan.next.data_dir.as_deref().is_some_and(is_member)
-            || rows
-                .iter()
-                .any(|row| is_peer(row) && has(row, Outcome::Passed));
+            || rows.iter().any(has_passed);
     // Preflight only warns an enrolled client of servers that its token does not fit.
     let replaces_token = is_ready && plan.new_files().any(|file| file.kind == Kind::Token);
-    let is_failure = |row: &Row| {
-        has(row, Outcome::Failed) || replaces_token && is_peer(row) && has(row, Outcome::Warning)
+    let counts = |row: &&CheckResult| match (row.check, row.outcome) {
+        (Check::Peer, _) if excuses_peers => false,
+        (Check::Peer, Outcome::Warning) => replaces_token,
+        (_, outcome) => outcome == Outcome::Failed,
     };
-    let counts = |row: &&Row| is_failure(row) && !(is_peer(row) && excuses_peers);
     let failed = || rows.iter().filter(counts);
-    if failed().any(|row| local.iter().any(|check| row.check == check.as_str())) {
+    if failed().any(is_local) {
         return Err("a check has failed".to_owned());
     }
     if failed().next().is_some() && !waits {
@@ -92,7 +80,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-async fn check(plan: &Plan, world: &mut World) -> io::Result<Vec<Row>> {
+async fn check(plan: &Plan, world: &mut World) -> io::Result<Vec<CheckResult>> {
     // Until the agent's user exists, any user without rights stands for it.
     let user = Owner::named(USER).unwrap_or(Owner::NOBODY);
     let copy = tempfile::Builder::new()
