@@ -150,11 +150,7 @@ impl Datacenters {
             .get("/v1/catalog/datacenters", "", &self.read.params())
             .await;
         let names: Vec<String> = read(got, "datacenters")?;
-        if self.format.is_json() {
-            return print_json(&names, world);
-        }
-        world.out.lines(names);
-        Ok(())
+        self.format.print(&names, names.clone(), world)
     }
 }
 

@@ -23,6 +23,20 @@ impl Format {
     pub(super) fn is_json(self) -> bool {
         self.format == Style::Json
     }
+
+    /// Prints a result as JSON, or else its `lines` for people.
+    pub(super) fn print(
+        self,
+        result: &impl Serialize,
+        lines: Vec<String>,
+        world: &mut World,
+    ) -> Result<(), Failure> {
+        if self.is_json() {
+            return print_json(result, world);
+        }
+        world.out.lines(lines);
+        Ok(())
+    }
 }
 
 /// Prints a value as indented JSON. Strings need no sanitizing, because JSON escapes control

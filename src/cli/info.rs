@@ -7,7 +7,7 @@ use quorate_http::{Client, ClientError, SelfJson, Stats, WhyJson};
 use serde::de::DeserializeOwned;
 
 use super::connect::AgentOptions;
-use super::format::{Format, print_json};
+use super::format::Format;
 use super::live::{Frame, watch};
 use super::screen::Part;
 use super::{DONE, Failure, NOT_READY, World, why};
@@ -88,19 +88,11 @@ impl Info {
         }
         if !self.why {
             let SelfJson { stats, .. } = fetch(&client, SELF).await?;
-            if self.format.is_json() {
-                print_json(&stats, world)?;
-            } else {
-                world.out.lines(values(&stats));
-            }
+            self.format.print(&stats, values(&stats), world)?;
             return Ok(DONE);
         }
         let report: WhyJson = fetch(&client, WHY).await?;
-        if self.format.is_json() {
-            print_json(&report, world)?;
-        } else {
-            world.out.lines(why::lines(&report));
-        }
+        self.format.print(&report, why::lines(&report), world)?;
         Ok(if report.ready { DONE } else { NOT_READY })
     }
 

@@ -3,7 +3,7 @@
 use quorate_base::types::CONSUL_VERSION;
 use serde_json::json;
 
-use super::format::{Format, print_json};
+use super::format::Format;
 use super::{Failure, World};
 
 /// Version of the program.
@@ -24,24 +24,18 @@ impl Version {
     /// Consul version that this program is compatible with. If the binary was invoked as `consul`,
     /// the text output starts with that version too.
     pub(super) fn run(&self, as_consul: bool, world: &mut World) -> Result<(), Failure> {
-        if self.format.is_json() {
-            let version = json!({
-                "Version": CONSUL_VERSION,
-                "QuorateVersion": VERSION,
-                "Revision": "",
-                "Prerelease": "",
-                // Tools expect a date here. Consul prints this placeholder when its build date is
-                // unknown.
-                "BuildDate": "1970-01-01T00:00:01Z",
-                "RPC": {"Default": 2, "Min": 2, "Max": 3},
-            });
-            print_json(&version, world)?;
-        } else {
-            if as_consul {
-                world.out.line(format!("Consul v{CONSUL_VERSION}"));
-            }
-            world.out.line(format!("Quorate v{VERSION}"));
-        }
-        Ok(())
+        let version = json!({
+            "Version": CONSUL_VERSION,
+            "QuorateVersion": VERSION,
+            "Revision": "",
+            "Prerelease": "",
+            // Tools expect a date here. Consul prints this placeholder when its build date is
+            // unknown.
+            "BuildDate": "1970-01-01T00:00:01Z",
+            "RPC": {"Default": 2, "Min": 2, "Max": 3},
+        });
+        let mut lines = Vec::from_iter(as_consul.then(|| format!("Consul v{CONSUL_VERSION}")));
+        lines.push(format!("Quorate v{VERSION}"));
+        self.format.print(&version, lines, world)
     }
 }

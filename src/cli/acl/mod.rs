@@ -10,8 +10,9 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::connect::{AgentOptions, ServerOptions};
-use super::format::{Format, print_json};
+use super::format::Format;
 use super::out::sanitize_line;
+use super::secure_join::cell;
 use super::{DONE, Failure, NOTHING, World};
 use fields::{
     AuthMethodFields, BindingRuleFields, PolicyFields, RoleFields, TokenFields, read_text,
@@ -162,19 +163,14 @@ impl Explain {
         let found = api.get("explain", &params).await?;
         let text = |field| sanitize_line(print::text(&found, field));
         let is_allowed = found.get("Allowed") == Some(&Value::Bool(true));
-        if self.common.format.is_json() {
-            print_json(&found, world)?;
-        } else {
-            let verdict = if is_allowed { "Allowed" } else { "Denied" };
-            let rule = Some(text("Rule")).filter(|rule| !rule.is_empty());
-            let rule = rule.map_or_default(|rule| format!(": {rule}"));
-            world
-                .out
-                .line(format!("{verdict} by {}{rule}", text("Source")));
-            if !is_allowed {
-                world.out.line(format!("To allow it, {}", text("Advice")));
-            }
+        let verdict = if is_allowed { "Allowed" } else { "Denied" };
+        let rule = Some(text("Rule")).filter(|rule| !rule.is_empty());
+        let rule = rule.map_or_default(|rule| format!(": {rule}"));
+        let mut lines = vec![format!("{verdict} by {}{rule}", text("Source"))];
+        if !is_allowed {
+            lines.push(format!("To allow it, {}", text("Advice")));
         }
+        self.common.format.print(&found, lines, world)?;
         Ok(if is_allowed { DONE } else { NOTHING })
     }
 }
@@ -265,15 +261,11 @@ impl Templates {
                 return print::one(Kind::Policy, &policy, common, world);
             }
         };
-        if common.format.is_json() {
-            return print_json(&found, world);
-        }
         let lines = match (&self, &found) {
             (Self::List(_), Value::Object(all)) => all.keys().cloned().collect(),
             _ => print::template(&found),
         };
-        world.out.lines(lines);
-        Ok(())
+        common.format.print(&found, lines, world)
     }
 }
 
@@ -301,16 +293,11 @@ impl Replication {
                     .await?
             }
         };
-        if common.format.is_json() {
-            return print_json(&status, world);
-        }
+        let mut lines = Vec::new();
         for (name, value) in status.as_object().into_iter().flatten() {
-            let value = value
-                .as_str()
-                .map_or_else(|| value.to_string(), str::to_owned);
-            let line = format!("{:22}{value}", format!("{name}:"));
-            world.out.line(sanitize_line(line.trim_end()));
+            let line = format!("{:22}{}", format!("{name}:"), cell(Some(value)));
+            lines.push(sanitize_line(line.trim_end()));
         }
-        Ok(())
+        common.format.print(&status, lines, world)
     }
 }

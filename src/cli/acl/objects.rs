@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use super::fields::{Fields, Mode, set};
 use super::help::{about, example, own};
 use super::{Common, print};
-use crate::cli::format::print_json;
 use crate::cli::{Failure, World};
 
 const PATH: &str = "/v1/acl/";
@@ -232,11 +231,8 @@ impl<F: Fields> Objects<F> {
                 let params = method.as_deref().map(|name| ("authmethod", name));
                 let api = Api::new(&common, &format!("Failed to list {all}"), world)?;
                 let found = api.get(all, params.as_slice()).await?;
-                if common.format.is_json() {
-                    return print_json(&found, world);
-                }
-                world.out.lines(print::list(kind, &found, common.meta));
-                Ok(())
+                let lines = print::list(kind, &found, common.meta);
+                common.format.print(&found, lines, world)
             }
         }
     }

@@ -4,7 +4,6 @@ use quorate_base::acl::Kind;
 use serde_json::Value;
 
 use super::Common;
-use crate::cli::format::print_json;
 use crate::cli::out::{sanitize, sanitize_line};
 use crate::cli::{Failure, World};
 
@@ -142,11 +141,8 @@ pub(super) fn one(
     common: &Common,
     world: &mut World,
 ) -> Result<(), Failure> {
-    if common.format.is_json() {
-        return print_json(object, world);
-    }
-    world.out.lines(lines(kind, object, common.meta));
-    Ok(())
+    let lines = lines(kind, object, common.meta);
+    common.format.print(object, lines, world)
 }
 
 pub(super) fn list(kind: Kind, objects: &Value, has_meta: bool) -> Vec<String> {
