@@ -15,13 +15,8 @@ pub(super) struct Event {
     payload: Vec<String>,
 
     /// Name of the event
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    name: String,
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
 
     /// Deliver only to nodes whose names match this regular expression
     #[arg(long, value_name = "PATTERN")]
@@ -45,9 +40,8 @@ pub(super) struct Event {
 impl Event {
     /// Sends the event and prints its id.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        if self.name.is_empty() {
-            return Err(Failure::misuse("Event name must be specified"));
-        }
+        let name = self.name.as_deref().filter(|name| !name.is_empty());
+        let name = name.ok_or_else(|| Failure::misuse("Event name must be specified"))?;
         if self.tag.is_some() && self.service.is_none() {
             let text = "Cannot provide tag filter without service filter.";
             return Err(Failure::new(text));
@@ -62,10 +56,8 @@ impl Event {
         params.extend(self.node.as_deref().map(|pattern| ("node", pattern)));
         params.extend(self.service.as_deref().map(|pattern| ("service", pattern)));
         params.extend(self.tag.as_deref().map(|pattern| ("tag", pattern)));
-        let fired = client
-            .put("/v1/event/fire/", &self.name, &params, payload.into())
-            .await;
-        let fired: Result<Value, _> = fired.and_then(|got| got.json());
+        let sent = client.put("/v1/event/fire/", name, &params, payload.into());
+        let fired = sent.await.and_then(|got| got.json::<Value>());
         let fired = fired.map_err(Failure::context("Error firing event"))?;
         let id = fired.get("ID").and_then(Value::as_str).unwrap_or_default();
         world.out.line(format!("Event ID: {id}"));

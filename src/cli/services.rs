@@ -128,12 +128,9 @@ impl Register {
             let name = field(&service, "Name").unwrap_or_default();
             add_warning_weight(&mut service);
             let body = Bytes::from(service.to_string());
-            let done = client
-                .put("/v1/agent/service/register", "", &params, body)
-                .await;
-            done.map_err(|error| {
-                Failure::new(format!("Error registering service {name:?}: {error}"))
-            })?;
+            let sent = client.put("/v1/agent/service/register", "", &params, body);
+            let failed = format!("Error registering service {name:?}");
+            sent.await.map_err(Failure::context(&failed))?;
             world.out.line(format!("Registered service: {name}"));
         }
         Ok(())
@@ -149,12 +146,9 @@ impl Deregister {
             let id = field(&service, "ID")
                 .or_else(|| field(&service, "Name"))
                 .unwrap_or_default();
-            let done = client
-                .put("/v1/agent/service/deregister/", &id, &params, Bytes::new())
-                .await;
-            done.map_err(|error| {
-                Failure::new(format!("Error deregistering service {id:?}: {error}"))
-            })?;
+            let sent = client.put("/v1/agent/service/deregister/", &id, &params, Bytes::new());
+            let failed = format!("Error deregistering service {id:?}");
+            sent.await.map_err(Failure::context(&failed))?;
             world.out.line(format!("Deregistered service: {id}"));
         }
         Ok(())

@@ -38,13 +38,8 @@ pub(super) struct Watch {
     program: Vec<String>,
 
     /// Watch type: key, keyprefix, services, nodes, service, checks or event
-    #[arg(
-        long = "type",
-        value_name = "TYPE",
-        default_value = "",
-        hide_default_value = true
-    )]
-    kind: String,
+    #[arg(long = "type", value_name = "TYPE")]
+    kind: Option<String>,
 
     /// Key to watch, for -type=key
     #[arg(long, value_name = "KEY")]
@@ -96,7 +91,7 @@ impl Watch {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let watched = self.watched();
         let question = watched.question().map_err(|why| {
-            if self.kind.is_empty() {
+            if watched.kind.is_empty() {
                 Failure::misuse(why)
             } else {
                 Failure::new(why)
@@ -121,9 +116,7 @@ impl Watch {
                     self.handle(index, &news, world).await;
                 }
                 Err(error) if self.program.is_empty() => {
-                    return Err(Failure::new(format!(
-                        "Error querying Consul agent: {error}"
-                    )));
+                    return Err(Failure::context("Error querying Consul agent")(error));
                 }
                 Err(error) => {
                     world
@@ -137,7 +130,7 @@ impl Watch {
 
     fn watched(&self) -> Watched {
         Watched {
-            kind: self.kind.clone(),
+            kind: self.kind.clone().unwrap_or_default(),
             key: self.key.clone().unwrap_or_default(),
             prefix: self.prefix.clone().unwrap_or_default(),
             service: self.service.clone().unwrap_or_default(),

@@ -106,14 +106,9 @@ impl Import {
         let (name, flags) = (&key.name, key.flags.to_string());
         let mut params = self.server.params();
         params.push(("flags", &flags));
-        let written = client
-            .put(PATH, without_slash(name), &params, key.value.clone())
-            .await;
-        written.map(drop).map_err(|error| {
-            Failure::new(format!(
-                "Error! Failed writing data for key {name}: {error}"
-            ))
-        })
+        let sent = client.put(PATH, without_slash(name), &params, key.value.clone());
+        let failed = format!("Error! Failed writing data for key {name}");
+        sent.await.map(drop).map_err(Failure::context(&failed))
     }
 }
 

@@ -68,7 +68,7 @@ pub(super) fn read_data(data: &str, limit: u64, world: &mut World) -> Result<Vec
     Ok(bytes)
 }
 
-fn too_many(expected: &str, count: usize) -> Failure {
+pub(super) fn too_many(expected: &str, count: usize) -> Failure {
     let text = format!("Too many arguments (expected {expected}, got {count})");
     Failure::new(text)
 }

@@ -54,13 +54,8 @@ pub(super) struct Lock {
     monitor_retry: u32,
 
     /// Name of the session
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    name: String,
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
 
     /// Pass standard input to the program
     #[arg(long)]
@@ -89,19 +84,15 @@ pub(super) struct Lock {
 impl Lock {
     /// Acquires the lock, runs the program, and releases the lock. Returns the exit code.
     pub(super) async fn run(self, world: &mut World) -> Result<u8, Failure> {
-        let (prefix, program) = match self.args.split_first() {
-            Some((prefix, program)) if !program.is_empty() => (prefix, program),
-            _ => {
-                return Err(Failure::misuse(
-                    "Key prefix and child command must be specified",
-                ));
-            }
+        let Some((prefix, program @ [_, ..])) = self.args.split_first() else {
+            let text = "Key prefix and child command must be specified";
+            return Err(Failure::misuse(text));
         };
         let limit = usize::try_from(self.limit).ok().filter(|limit| *limit > 0);
         let limit = limit.ok_or_else(|| Failure::new("Lock holder limit must be positive"))?;
         let client = self.agent.client(&world.env)?;
         let mut interrupt = Interrupt::listen()?;
-        let name = match self.name.as_str() {
+        let name = match self.name.as_deref().unwrap_or_default() {
             "" => format!("Consul lock for '{}' at '{prefix}'", program.join(" ")),
             name => name.to_owned(),
         };

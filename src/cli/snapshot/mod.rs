@@ -136,10 +136,7 @@ fn only(files: &[PathBuf]) -> Result<&Path, Failure> {
     match files {
         [] => Err(Failure::new("Missing FILE argument")),
         [file] => Ok(file),
-        _ => Err(Failure::new(format!(
-            "Too many arguments (expected 1, got {})",
-            files.len()
-        ))),
+        _ => Err(super::kv::too_many("1", files.len())),
     }
 }
 
