@@ -3,7 +3,7 @@
 //! Client input is decoded and size-limited here, following Consul's rules. The random number for a
 //! blocking query's jitter is passed in, so that parsing is deterministic in tests.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
@@ -12,6 +12,7 @@ use axum::http::{Method, Uri, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use quorate_api::Options;
+use quorate_base::host::lock;
 use quorate_base::types::{Loose, decode, duration};
 use quorate_config::HttpConfig;
 use serde_json::Value;
@@ -239,8 +240,8 @@ pub(crate) struct ApiRequest {
     pub(crate) accepts_gzip: bool,
     /// What the audit log will say about this request.
     pub(crate) report: Report,
-    /// The request body. The mutex is never contended. Its only purpose is to make the request
-    /// `Sync`, so that the request can be borrowed across an `await`.
+    /// The request body. The mutex is never contended. It makes the request `Sync`, so that a handler
+    /// can borrow the request across an `await`, and take the body through that borrow.
     body: Mutex<Body>,
 }
 
@@ -277,28 +278,27 @@ impl ApiRequest {
         Ok(&self.rest)
     }
 
-    /// Returns the raw body. The handler must enforce its own size and time limits.
-    pub(crate) fn into_body(self) -> Body {
-        self.body
-            .into_inner()
-            .unwrap_or_else(PoisonError::into_inner)
+    /// Takes the raw body, which leaves an empty one. The handler must enforce its own size and time
+    /// limits.
+    pub(crate) fn take_body(&self) -> Body {
+        std::mem::take(&mut *lock(&self.body))
     }
 
     /// Reads the body as JSON. An empty body is null.
     ///
     /// # Errors
-    /// Like [`Self::into_bytes`], and 400 if it is not JSON.
-    pub(crate) async fn into_json(self) -> Result<Value, Refusal> {
-        parse_json(&self.into_bytes(BodyLimit::DEFAULT).await?)
+    /// Like [`Self::read_bytes`], and 400 if it is not JSON.
+    pub(crate) async fn read_json(&self) -> Result<Value, Refusal> {
+        parse_json(&self.read_bytes(BodyLimit::DEFAULT).await?)
     }
 
     /// Reads the body as a JSON object. [`Loose`] accepts the different spellings of field names
     /// that Consul clients use.
     ///
     /// # Errors
-    /// Like [`Self::into_json`], and 400 if it is not an object.
-    pub(crate) async fn into_object(self) -> Result<Loose, Refusal> {
-        let body = self.into_json().await?;
+    /// Like [`Self::read_json`], and 400 if it is not an object.
+    pub(crate) async fn read_object(&self) -> Result<Loose, Refusal> {
+        let body = self.read_json().await?;
         Ok(Loose::new(body)?)
     }
 
@@ -307,8 +307,8 @@ impl ApiRequest {
     /// # Errors
     /// Status 413 if the body exceeds the limit, 400 if it is truncated, and 408 if it does not
     /// arrive within 30 seconds.
-    pub(crate) async fn into_bytes(self, limit: BodyLimit) -> Result<Bytes, Refusal> {
-        let body = self.into_body();
+    pub(crate) async fn read_bytes(&self, limit: BodyLimit) -> Result<Bytes, Refusal> {
+        let body = self.take_body();
         if let Some(len) = body.size_hint().exact()
             && usize::try_from(len).map_or(true, |len| len > limit.max)
         {

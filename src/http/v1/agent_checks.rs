@@ -10,7 +10,6 @@ use quorate_base::definition::CheckDefinition;
 use quorate_base::types::{Health, Service};
 
 use super::agent_services::{refuse_registration, reply_after_sync, require};
-use crate::audit::Report;
 use crate::json::catalog::CheckJson;
 use crate::json::services::{AgentServiceJson, AggregatedStatus, ServiceHealthJson};
 use crate::listing;
@@ -36,9 +35,8 @@ pub(crate) async fn checks(context: Context, request: ApiRequest) -> HandlerResu
 
 /// Registers the check in the body.
 pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
-    let report = request.report.clone();
-    let check = CheckDefinition::read(request.into_object().await?)?;
-    report.set_object(&check.id);
+    let check = CheckDefinition::read(request.read_object().await?)?;
+    request.report.set_object(&check.id);
     let services = context.services();
     let service = services.service(&check.service_id);
     if service.is_some() || check.service_id.is_empty() {
@@ -92,40 +90,37 @@ pub(crate) async fn fail(context: Context, request: ApiRequest) -> HandlerResult
 
 async fn note(context: Context, request: ApiRequest, status: Health) -> HandlerResult {
     let note = request.params.value("note").unwrap_or_default();
-    update_ttl(&context, &request.report, &request.rest, status, note).await
+    update_ttl(&context, &request, status, note).await
 }
 
 /// Sets a check to the health state given in the request body. The URL path names the check.
 pub(crate) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
-    let id = request.rest.clone();
-    let report = request.report.clone();
-    let mut body = request.into_object().await?;
+    let mut body = request.read_object().await?;
     let status = body.text("Status")?;
     let status = status
         .parse()
         .map_err(|_other| Refusal::bad(format!("Invalid check status: '{status}'")))?;
     let output = body.text("Output")?;
-    update_ttl(&context, &report, &id, status, &output).await
+    update_ttl(&context, &request, status, &output).await
 }
 
 /// Sets the status of a TTL check. Some updates, such as a change of status, must reach the
 /// cluster's catalog immediately. For those, the reply waits for the catalog write.
 async fn update_ttl(
     context: &Context,
-    report: &Report,
-    id: &str,
+    request: &ApiRequest,
     status: Health,
     text: &str,
 ) -> HandlerResult {
-    let services = context.services();
+    let (services, id) = (context.services(), &request.rest);
     require_write(context, id).await?;
     let before = services.check(id).map(|entry| entry.check.status);
     let needs_sync = services.update_ttl(id, status, text).await?;
     if before == Some(status) {
         // Heartbeats must not reach the servers.
-        report.discard();
+        request.report.discard();
     } else {
-        report.add_detail(format!("status={status}"));
+        request.report.add_detail(format!("status={status}"));
     }
     if needs_sync {
         return Ok(reply_after_sync(&services).await);

@@ -96,9 +96,8 @@ pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerRes
 pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
     let replaces = request.params.value("replace-existing-checks");
     let replaces = replaces.is_some_and(|value| matches!(value, "" | "true"));
-    let report = request.report.clone();
-    let definition = ServiceDefinition::read_request(request.into_object().await?)?;
-    report.set_object(&definition.service.id);
+    let definition = ServiceDefinition::read_request(request.read_object().await?)?;
+    request.report.set_object(&definition.service.id);
     let proxy = serde_json::from_str(&definition.service.proxy).ok();
     schema::parse("Proxy", proxy, PROXY)?;
     if definition.wants_sidecar {

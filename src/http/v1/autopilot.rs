@@ -36,8 +36,7 @@ async fn change(context: Context, request: ApiRequest) -> HandlerResult {
         })?),
         None => None,
     };
-    let params = request.params.clone();
-    let body = request.into_bytes(BodyLimit::DEFAULT).await?;
+    let body = request.read_bytes(BodyLimit::DEFAULT).await?;
     let config = AutopilotConfigJson::from_body(&body)
         .map_err(|error| Refusal::bad(format!("Error parsing autopilot config: {error}")))?;
     let command = Command::SetAutopilot {
@@ -45,7 +44,7 @@ async fn change(context: Context, request: ApiRequest) -> HandlerResult {
         cas,
     };
     let applied = context.node.apply(command).await?;
-    Reply::json(&params, &(applied == Applied::Done))
+    Reply::json(&request.params, &(applied == Applied::Done))
 }
 
 /// Returns the health of all servers. The HTTP status is 200 if all are healthy and otherwise 429,

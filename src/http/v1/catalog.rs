@@ -25,18 +25,16 @@ pub(crate) async fn datacenters(context: Context, request: ApiRequest) -> Handle
 
 /// Registers a node in the catalog, along with any service and checks in the request.
 pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
-    let params = request.params.clone();
-    let own = context.own.datacenter.clone();
-    let registration = registration(request.into_object().await?, own.as_str())?;
+    let body = request.read_object().await?;
+    let registration = registration(body, context.own.datacenter.as_str())?;
     let context = context.in_datacenter(&registration.node.datacenter);
     write(&context, Command::Register(vec![registration])).await?;
-    Reply::json(&params, &true)
+    Reply::json(&request.params, &true)
 }
 
 /// Removes a node, or one of its services or checks.
 pub(crate) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
-    let params = request.params.clone();
-    let mut body = request.into_object().await?;
+    let mut body = request.read_object().await?;
     let named = |text: String| Some(text).filter(|text| !text.is_empty());
     let context = context.in_datacenter(&body.text("Datacenter")?);
     let what = Deregistration {
@@ -50,7 +48,7 @@ pub(crate) async fn deregister(context: Context, request: ApiRequest) -> Handler
         return Err(Refusal::failed("Must provide node"));
     }
     write(&context, Command::Deregister(what)).await?;
-    Reply::json(&params, &true)
+    Reply::json(&request.params, &true)
 }
 
 /// Applies a command through raft. Returns an error if the state machine rejects it.

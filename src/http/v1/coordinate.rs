@@ -145,7 +145,7 @@ async fn list(context: Context, request: ApiRequest, node: Option<String>) -> Ha
 /// Writes the coordinate of a node.
 pub(crate) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
     check_enabled(&context)?;
-    let mut body = request.into_object().await?;
+    let mut body = request.read_object().await?;
     let node = body.text("Node")?;
     let given = body.take("Coord").unwrap_or_default();
     let given: CoordinateJson =

@@ -61,10 +61,9 @@ pub(crate) async fn group(context: Context, request: ApiRequest) -> HandlerResul
     if request.method == Method::DELETE {
         return run(&context, &request, Operation::DeleteGroup(name)).await;
     }
-    let params = request.params.clone();
-    let edit = request.into_json().await?.to_string();
+    let edit = request.read_json().await?.to_string();
     let operation = Operation::Admit(name, edit.as_str().into());
-    Reply::json(&params, &context.node.enrolment(operation).await?)
+    run(&context, &request, operation).await
 }
 
 pub(crate) async fn status(context: Context, request: ApiRequest) -> HandlerResult {
@@ -115,8 +114,7 @@ pub(crate) async fn tokens(context: Context, request: ApiRequest) -> HandlerResu
     if request.method == Method::GET {
         return run(&context, &request, Operation::Tokens).await;
     }
-    let params = request.params.clone();
-    let mut body = request.into_object().await?;
+    let mut body = request.read_object().await?;
     let has_both = body.has("Node") && body.has("NodePrefix");
     let rights = NodeRights::take_from(&mut body).map_err(Refusal::bad)?;
     let operation = new_token(&mut body, rights).map_err(|error| Refusal::decode(&error))?;
@@ -126,7 +124,7 @@ pub(crate) async fn tokens(context: Context, request: ApiRequest) -> HandlerResu
             "the fields are TTL, Uses, Services, Policies, DNS, and either Node or NodePrefix",
         ));
     }
-    Reply::json(&params, &context.node.enrolment(operation).await?)
+    run(&context, &request, operation).await
 }
 
 fn new_token(body: &mut Loose, rights: NodeRights) -> Result<Operation, LooseError> {

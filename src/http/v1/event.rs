@@ -122,8 +122,7 @@ pub(crate) async fn fire(context: Context, request: ApiRequest) -> HandlerResult
         pattern(&filter(name))
             .map_err(|error| Refusal::failed(format!("Invalid {name} filter: {error}")))?;
     }
-    let params = request.params.clone();
-    event.payload = request.into_bytes(BodyLimit::DEFAULT).await?;
+    event.payload = request.read_bytes(BodyLimit::DEFAULT).await?;
     if event.payload.len() > PAYLOAD_BYTES_MAX {
         let len = event.payload.len();
         return Err(Refusal::too_many(format!(
@@ -131,7 +130,7 @@ pub(crate) async fn fire(context: Context, request: ApiRequest) -> HandlerResult
         )));
     }
     write(&context, Command::FireEvent(event.clone())).await?;
-    Reply::json(&params, &EventJson::new(0, &event))
+    Reply::json(&request.params, &EventJson::new(0, &event))
 }
 
 /// Stands for the caller in an event's id. The key is random, so the bits tell nothing of the token.

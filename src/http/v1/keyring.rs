@@ -64,15 +64,15 @@ pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResul
             return Reply::json(&request.params, &pools);
         }
     };
-    let params = request.params.clone();
-    let key = GossipKey::parse(&request.into_object().await?.text("Key")?);
+    let key = GossipKey::parse(&request.read_object().await?.text("Key")?);
     let key = key.map_err(|why| Refusal::bad(format!("Key {why}")))?;
     let key = Key::new(key.as_bytes()).map_err(|error| Refusal::decode(&error))?;
     let messages = messages(&operate(&context, Some(change(key))).await?);
     if messages.is_empty() {
         return Ok(Reply::empty());
     }
-    Reply::json(&params, &serde_json::json!({ "Messages": messages }))
+    let shown = serde_json::json!({ "Messages": messages });
+    Reply::json(&request.params, &shown)
 }
 
 fn messages(report: &KeyringReport) -> BTreeMap<String, String> {

@@ -191,8 +191,7 @@ fn put(context: Context, request: ApiRequest) -> impl Future<Output = HandlerRes
         let cas = request.params.number("cas")?;
         let flags = request.params.number("flags")?.unwrap_or(0);
         let lock = lock(&request.params)?;
-        let params = request.params.clone();
-        let value = request.into_bytes(limit).await?;
+        let value = request.read_bytes(limit).await?;
         let command = match lock {
             Some((session, is_release)) => Command::KvLock {
                 key,
@@ -208,7 +207,7 @@ fn put(context: Context, request: ApiRequest) -> impl Future<Output = HandlerRes
                 cas,
             },
         };
-        write(context, command, &params).await
+        write(context, command, &request.params).await
     }
 }
 

@@ -24,8 +24,7 @@ pub(crate) async fn limits(context: Context, request: ApiRequest) -> HandlerResu
         };
         return Reply::json(&request.params, &report);
     }
-    let params = request.params.clone();
-    let mut body = request.into_object().await?;
+    let mut body = request.read_object().await?;
     // A misspelt field would remove a limit.
     let change = change(&mut body)?.filter(|_| body.left().next().is_none());
     let change = change.ok_or_else(|| {
@@ -34,7 +33,7 @@ pub(crate) async fn limits(context: Context, request: ApiRequest) -> HandlerResu
     let command = Command::SetLimits(LimitsCommand(Box::new(change)));
     match context.node.apply(command).await? {
         Applied::Refused(why) => Err(Refusal::bad(why)),
-        _ => Reply::json(&params, &true),
+        _ => Reply::json(&request.params, &true),
     }
 }
 

@@ -31,14 +31,13 @@ pub(crate) async fn all(context: Context, request: ApiRequest) -> HandlerResult 
         })
         .await;
     }
-    let params = request.params.clone();
-    let mut query = definition(request).await?;
+    let mut query = definition(&request).await?;
     if !query.id.is_empty() {
         let text = "ID must be empty when creating a new prepared query";
         return Err(Refusal::failed(text));
     }
     query.id = SessionId::random(rand::random()).to_string();
-    let reply = Reply::json(&params, &json!({"ID": query.id}));
+    let reply = Reply::json(&request.params, &json!({"ID": query.id}));
     change(&context, PreparedWrite::Create(Arc::new(query))).await?;
     reply
 }
@@ -71,7 +70,7 @@ pub(crate) async fn one(context: Context, request: ApiRequest) -> HandlerResult 
         ))),
         (&Method::DELETE, _) => change(&context, PreparedWrite::Delete(id)).await,
         _ => {
-            let mut query = definition(request).await?;
+            let mut query = definition(&request).await?;
             query.id = id.to_ascii_lowercase();
             change(&context, PreparedWrite::Update(Arc::new(query))).await
         }
@@ -93,8 +92,8 @@ fn to_json(query: &PreparedQuery) -> Value {
     shown
 }
 
-async fn definition(request: ApiRequest) -> Result<PreparedQuery, Refusal> {
-    let mut body = request.into_object().await?;
+async fn definition(request: &ApiRequest) -> Result<PreparedQuery, Refusal> {
+    let mut body = request.read_object().await?;
     let mut service = body.object("Service")?.unwrap_or_default();
     let query = PreparedQuery::parse_parts(&mut body, &mut service)?;
     // An ignored filter would send traffic to instances that it was meant to leave out.

@@ -36,16 +36,15 @@ impl<T> ForHolder<T> {
 
 /// Creates a session, and returns its id.
 pub(crate) async fn create(context: Context, request: ApiRequest) -> HandlerResult {
-    let params = request.params.clone();
     // A node in another datacenter may have this agent's name, but is another machine.
     let own = (!context.is_remote()).then(|| context.own.name.as_str());
     let id = SessionId::random(rand::random());
-    let session = catalog_body::session(request.into_object().await?, own, id)?;
+    let session = catalog_body::session(request.read_object().await?, own, id)?;
     if let Applied::Refused(text) = context.node.apply(Command::BeginSession(session)).await? {
         return Err(Refusal::failed(format!("apply failed: {text}")));
     }
     let created = serde_json::json!({"ID": id.to_string()});
-    Reply::json(&params, &ForHolder::new(&context, created))
+    Reply::json(&request.params, &ForHolder::new(&context, created))
 }
 
 /// Destroys a session. Responds with `true` even if the session does not exist.

@@ -90,7 +90,7 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
     };
     // Run one restore at a time, because each needs disk space and memory.
     let guard = Arc::clone(&context.restoring).lock_owned().await;
-    let file = receive(&context, request.into_body()).await?;
+    let file = receive(&context, request.take_body()).await?;
     // Restore in a separate task, which keeps running if the client disconnects. Otherwise a
     // disconnect could leave a partial upload on the servers.
     let restoring = tokio::spawn(async move {

@@ -22,7 +22,6 @@ const OPS_MAX: usize = 128;
 
 /// Carries out the operations in the body.
 pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
-    let params = request.params.clone();
     let datacenter = context.datacenter().to_owned();
     let config = &context.rules.config;
     // As in Consul, the size limit for a transaction is never lower than the limit for a single KV
@@ -32,7 +31,7 @@ pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResul
         setting: "txn_max_req_len",
     };
     let value_max = config.max_value_bytes;
-    let Value::Array(given) = parse_json(&request.into_bytes(limit).await?)? else {
+    let Value::Array(given) = parse_json(&request.read_bytes(limit).await?)? else {
         return Err(Refusal::bad("Failed to parse body: a list is expected"));
     };
     if given.len() > OPS_MAX {
@@ -51,24 +50,24 @@ pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResul
         }
     }
     if !invalid.errors.is_empty() {
-        return reply(&context, &params, StatusCode::CONFLICT, invalid).await;
+        return reply(&context, &request.params, StatusCode::CONFLICT, invalid).await;
     }
     check_values(&ops, value_max)?;
     if !ops.iter().all(TxnOp::is_read) {
         let applied = context.node.apply(Command::Txn(ops)).await?;
         let (status, done) = outcome(&applied)?;
-        let reply = reply(&context, &params, status, done.clone()).await;
+        let reply = reply(&context, &request.params, status, done.clone()).await;
         // Not 429: a client would repeat the writes.
         return reply
             .map_err(|error| Refusal::failed(format!("the transaction ran, but: {error}")));
     }
     let options = Options {
         min_index: None,
-        ..params.options(0.0)?
+        ..request.params.options(0.0)?
     };
     let found = listing::read_with(&context, query::txn(ops), options).await?;
     let (status, done) = outcome(found.value()?)?;
-    let reply = reply(&context, &params, status, done.clone()).await?;
+    let reply = reply(&context, &request.params, status, done.clone()).await?;
     Ok(reply.with_freshness(&found.reading, options.consistency))
 }
 

@@ -194,8 +194,8 @@ fn path_id(kind: Kind, request: &ApiRequest) -> Result<String, Refusal> {
 }
 
 async fn put(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult {
-    let (params, id) = (request.params.clone(), request.rest.clone());
-    let mut body = request.into_object().await?;
+    let id = request.rest.clone();
+    let mut body = request.read_object().await?;
     let edit = if let Some(id) = id.strip_suffix("/clone").filter(|_| kind == Kind::Token) {
         let (id, description) = (id.to_owned(), body.text("Description")?);
         Edit::Clone { id, description }
@@ -221,7 +221,8 @@ async fn put(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult
         }
     };
     let written = write(&context, edit).await?;
-    Ok(Reply::json(&params, &encode(&written, false))?.with_warning(warning_about(&written)))
+    let reply = Reply::json(&request.params, &encode(&written, false))?;
+    Ok(reply.with_warning(warning_about(&written)))
 }
 
 async fn write(context: &Context, edit: Edit) -> Result<Object, Refusal> {
@@ -242,8 +243,7 @@ async fn delete(kind: Kind, context: Context, request: ApiRequest) -> HandlerRes
 
 /// Creates the first management token.
 pub(crate) async fn bootstrap(context: Context, request: ApiRequest) -> HandlerResult {
-    let params = request.params.clone();
-    let secret = request.into_object().await?.text("BootstrapSecret")?;
+    let secret = request.read_object().await?.text("BootstrapSecret")?;
     let token = write(&context, Edit::Bootstrap(secret.as_str().into())).await?;
     let mut shown = encode(&token, false);
     // Scripts for early versions of Consul read the secret from this field.
@@ -251,19 +251,19 @@ pub(crate) async fn bootstrap(context: Context, request: ApiRequest) -> HandlerR
         "ID".to_owned(),
         token.token().map(|it| it.secret.expose()).into(),
     );
-    Reply::json(&params, &shown)
+    Reply::json(&request.params, &shown)
 }
 
 /// Exchanges the proof of an identity for a token.
 pub(crate) async fn login(context: Context, request: ApiRequest) -> HandlerResult {
-    let params = request.params.clone();
-    let mut body = request.into_object().await?;
+    let mut body = request.read_object().await?;
     let edit = Edit::Login {
         method: body.text("AuthMethod")?,
         bearer: body.text("BearerToken")?.as_str().into(),
         meta: body.map("Meta")?,
     };
-    Reply::json(&params, &encode(&write(&context, edit).await?, false))
+    let token = write(&context, edit).await?;
+    Reply::json(&request.params, &encode(&token, false))
 }
 
 /// Deletes the caller's token, which a login created.
@@ -295,7 +295,7 @@ pub(crate) async fn set_agent_token(context: Context, request: ApiRequest) -> Ha
     let acls = context.acls()?;
     let unknown = || Refusal::not_found(format!("Token {:?} is unknown", request.rest));
     let setting = TokenSetting::parse(&request.rest).ok_or_else(unknown)?;
-    acls.set_token(setting, request.into_object().await?.text("Token")?)
+    acls.set_token(setting, request.read_object().await?.text("Token")?)
         .await?;
     Ok(Reply::empty())
 }

@@ -52,8 +52,8 @@ pub(crate) async fn read(context: Context, request: ApiRequest) -> HandlerResult
 /// Shows the policy that a template gives for the variables in the body.
 pub(crate) async fn preview(context: Context, request: ApiRequest) -> HandlerResult {
     permit(&context).await?;
-    let (template, params) = (named(&request)?, request.params.clone());
-    let name = request.into_object().await?.text("Name")?;
+    let template = named(&request)?;
+    let name = request.read_object().await?.text("Name")?;
     template.check_name(&name).map_err(|why| {
         Refusal::bad(format!(
             "validation error for templated policy {:?}: it {why}",
@@ -66,7 +66,7 @@ pub(crate) async fn preview(context: Context, request: ApiRequest) -> HandlerRes
         datacenters: Vec::new(),
     };
     Reply::json(
-        &params,
+        &request.params,
         &identity.policy().map(|policy| encode(&policy, false)),
     )
 }
