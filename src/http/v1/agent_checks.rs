@@ -9,7 +9,7 @@ use quorate_base::acl::{Authorizer, Level, Resource};
 use quorate_base::definition::CheckDefinition;
 use quorate_base::types::{Health, Service};
 
-use super::agent_services::{refuse_registration, reply_after_sync, require};
+use super::agent_services::{permitted, refuse_registration, reply_after_sync};
 use crate::json::catalog::CheckJson;
 use crate::json::services::{AgentServiceJson, AggregatedStatus, ServiceHealthJson};
 use crate::listing;
@@ -130,11 +130,9 @@ async fn update_ttl(
 
 /// Returns the health of the local service whose id is given in the URL path.
 pub(crate) async fn health_by_id(context: Context, request: ApiRequest) -> HandlerResult {
-    request.require_rest("serviceID")?;
-    let service = context.services().service(&request.rest);
-    require(&context, service.as_deref(), Level::Read).await?;
-    let Some(service) = service else {
-        let text = format!("ServiceId {} not found", request.rest);
+    let id = request.require_rest("serviceID")?;
+    let Some(service) = permitted(&context, id, Level::Read).await? else {
+        let text = format!("ServiceId {id} not found");
         let nothing = ServiceHealthJson::<CheckJson>::nothing();
         return answer(&request, &text, StatusCode::NOT_FOUND, &nothing);
     };

@@ -1,6 +1,7 @@
 //! `/v1/agent/service...`: the services of this agent.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quorate_api::fields;
 use quorate_api::filter::fields::service as service_fields;
@@ -64,12 +65,7 @@ pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerRes
         Some(AgentServiceJson::new(&service, datacenter.as_str()).hashed(&service))
     };
     if let Some(known) = known {
-        require(
-            &context,
-            services.service(&request.rest).as_deref(),
-            Level::Read,
-        )
-        .await?;
+        permitted(&context, &request.rest, Level::Read).await?;
         let wait = request.params.wait(request.random)?;
         let mut changes = services.changes();
         let other = async {
@@ -80,14 +76,9 @@ pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerRes
         let waiting = tokio::time::timeout(wait, other);
         drop(context.unless_stopping(waiting).await?);
     }
-    let found = services.service(&request.rest);
-    require(&context, found.as_deref(), Level::Read).await?;
-    let Some(found) = found else {
-        return Err(Refusal::not_found(format!(
-            "unknown service ID: {}",
-            request.rest
-        )));
-    };
+    let found = permitted(&context, &request.rest, Level::Read).await?;
+    let unknown = || Refusal::not_found(format!("unknown service ID: {}", request.rest));
+    let found = found.ok_or_else(unknown)?;
     let (service, hash) = AgentServiceJson::new(&found, datacenter.as_str()).hashed(&found);
     Ok(Reply::json(&request.params, &service)?.with_content_hash(&hash))
 }
@@ -129,22 +120,16 @@ pub(super) fn refuse_registration(context: &Context, error: ServicesError) -> Re
 /// Removes the service in the path.
 pub(crate) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
     let services = context.services();
-    require(
-        &context,
-        services.service(&request.rest).as_deref(),
-        Level::Write,
-    )
-    .await?;
+    permitted(&context, &request.rest, Level::Write).await?;
     services.deregister(&request.rest).await?;
     Ok(reply_after_sync(&services).await)
 }
 
 /// Starts or ends the maintenance mode of the service named in the URL path.
 pub(crate) async fn maintenance(context: Context, request: ApiRequest) -> HandlerResult {
-    request.require_rest("service ID")?;
-    let service = context.services().service(&request.rest);
-    require(&context, service.as_deref(), Level::Write).await?;
-    maintain(&context, Some(&request.rest), &request.params).await
+    let id = request.require_rest("service ID")?;
+    permitted(&context, id, Level::Write).await?;
+    maintain(&context, Some(id), &request.params).await
 }
 
 /// Starts or ends the maintenance mode of the node.
@@ -163,18 +148,21 @@ async fn maintain(context: &Context, service: Option<&str>, params: &Params) -> 
     Ok(reply_after_sync(&services).await)
 }
 
-/// Requires access to a service. An absent one needs only a valid token.
-pub(super) async fn require(
+/// Returns this agent's service `id`, if there is one. Fails if the caller lacks `level` for it.
+/// An absent service needs only a valid token.
+pub(super) async fn permitted(
     context: &Context,
-    service: Option<&Service>,
+    id: &str,
     level: Level,
-) -> Result<(), Refusal> {
+) -> Result<Option<Arc<Service>>, Refusal> {
+    let service = context.services().service(id);
     let permit = |authorizer: &Authorizer| {
-        service.map_or(Ok(()), |service| {
+        service.as_ref().map_or(Ok(()), |service| {
             authorizer.require(Resource::Service, level, &service.name)
         })
     };
-    context.enforce(permit).await
+    context.enforce(permit).await?;
+    Ok(service)
 }
 
 /// Replies once this agent's services and checks have been written to the catalog. If the write
