@@ -79,10 +79,7 @@ pub(super) async fn serve<T: 'static>(
     let found = read(context, request, query).await?;
     let reply = reply(context, request, &found, encode).await?;
     Ok(if request.params.has("cached") {
-        reply.with_cache(
-            found.cache_age.is_some(),
-            found.cache_age.unwrap_or_default(),
-        )
+        reply.with_cache(found.cache_age)
     } else {
         reply
     })

@@ -6,7 +6,9 @@
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::header::{AGE, CONTENT_ENCODING, CONTENT_TYPE, HeaderName};
+use axum::http::header::{
+    AGE, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, RETRY_AFTER,
+};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
@@ -29,6 +31,7 @@ const TEXT: HeaderValue = HeaderValue::from_static("text/plain");
 /// The content type that Consul uses for JSON.
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
+const X_CACHE: HeaderName = HeaderName::from_static("x-cache");
 const X_CONSUL_REASON: HeaderName = HeaderName::from_static("x-consul-reason");
 const X_CONSUL_INDEX: HeaderName = HeaderName::from_static("x-consul-index");
 const X_CONSUL_KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-knownleader");
@@ -185,20 +188,12 @@ impl Refusal {
 
     /// The HTTP response.
     pub(crate) fn into_response(self) -> Response {
-        let mut response = Response::new(Body::from(self.text));
-        *response.status_mut() = self.status;
-        response.headers_mut().insert(CONTENT_TYPE, TEXT);
-        if let Some(reason) = self.reason {
-            let reason = HeaderValue::from_static(reason);
-            response.headers_mut().insert(X_CONSUL_REASON, reason);
-        }
-        if self.status == StatusCode::TOO_MANY_REQUESTS {
-            let seconds = HeaderValue::from_static("1");
-            response
-                .headers_mut()
-                .insert(axum::http::header::RETRY_AFTER, seconds);
-        }
-        response
+        let retry_seconds = (self.status == StatusCode::TOO_MANY_REQUESTS).then_some(1_u16);
+        Reply::text(self.text)
+            .with_status(self.status)
+            .with_header(X_CONSUL_REASON, self.reason.map(HeaderValue::from_static))
+            .with_header(RETRY_AFTER, retry_seconds.map(HeaderValue::from))
+            .into_response()
     }
 }
 
@@ -295,10 +290,8 @@ impl Reply {
 
     /// 200 with JSON that is already encoded.
     pub(crate) fn encoded_json(body: Bytes, is_gzip: bool) -> Self {
-        let mut reply = Self::with_body(JSON, body);
-        let gzip = (CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-        reply.headers.extend(is_gzip.then_some(gzip));
-        reply
+        let encoding = is_gzip.then(|| HeaderValue::from_static("gzip"));
+        Self::with_body(JSON, body).with_header(CONTENT_ENCODING, encoding)
     }
 
     /// 200 with a body that is streamed while it is being produced.
@@ -321,26 +314,26 @@ impl Reply {
     }
 
     /// Tells the client that ACLs hid something, if they did.
-    pub(crate) fn with_filtered(mut self, is_filtered: bool) -> Self {
+    pub(crate) fn with_filtered(self, is_filtered: bool) -> Self {
         let name = HeaderName::from_static("x-consul-results-filtered-by-acls");
-        self.headers
-            .extend(is_filtered.then(|| (name, HeaderValue::from_static("true"))));
+        self.with_header(name, is_filtered.then(|| HeaderValue::from_static("true")))
+    }
+
+    /// Adds a header, if it has a value.
+    pub(crate) fn with_header(mut self, name: HeaderName, value: Option<HeaderValue>) -> Self {
+        self.headers.extend(value.map(|value| (name, value)));
         self
     }
 
     /// Adds the `X-Consul-Reason` header, which explains the status.
-    pub(crate) fn with_reason(mut self, reason: &str) -> Self {
-        self.headers
-            .extend(HeaderValue::from_str(reason).map(|text| (X_CONSUL_REASON, text)));
-        self
+    pub(crate) fn with_reason(self, reason: &str) -> Self {
+        self.with_header(X_CONSUL_REASON, reason.parse().ok())
     }
 
     /// Adds a warning for the operator, if there is one.
-    pub(crate) fn with_warning(mut self, warning: Option<String>) -> Self {
+    pub(crate) fn with_warning(self, warning: Option<String>) -> Self {
         let value = warning.and_then(|text| HeaderValue::try_from(text).ok());
-        self.headers
-            .extend(value.map(|value| (HeaderName::from_static(WARNING_HEADER), value)));
-        self
+        self.with_header(HeaderName::from_static(WARNING_HEADER), value)
     }
 
     /// Changes the status.
@@ -372,42 +365,27 @@ impl Reply {
 
     /// 200 with a raw KV value. The headers stop browsers from executing it as HTML or script.
     pub(crate) fn raw(value: Bytes) -> Self {
-        let policy = HeaderName::from_static("content-security-policy");
-        Self {
-            body: value,
-            headers: vec![
-                (CONTENT_TYPE, TEXT),
-                (policy, HeaderValue::from_static("sandbox")),
-            ],
-            ..Self::empty()
-        }
+        let policy = HeaderValue::from_static("sandbox");
+        Self::text(value).with_header(CONTENT_SECURITY_POLICY, Some(policy))
     }
 
-    /// Adds the `X-Cache` header. On a cache hit, also adds `Age`.
-    pub(crate) fn with_cache(mut self, is_hit: bool, age: Duration) -> Self {
-        let state = if is_hit { "HIT" } else { "MISS" };
-        self.headers.push((
-            HeaderName::from_static("x-cache"),
-            HeaderValue::from_static(state),
-        ));
-        self.headers
-            .extend(is_hit.then(|| (AGE, age.as_secs().into())));
-        self
+    /// Adds the `X-Cache` header. A result from the cache has an `age`, which is added too.
+    pub(crate) fn with_cache(self, age: Option<Duration>) -> Self {
+        let state = HeaderValue::from_static(if age.is_some() { "HIT" } else { "MISS" });
+        self.with_header(X_CACHE, Some(state))
+            .with_header(AGE, age.map(|age| age.as_secs().into()))
     }
 
     /// Sets the `X-Consul-Index` header for a response that has no raft index. For data from raft,
     /// use `with_freshness`.
-    pub(crate) fn with_index(mut self, index: u64) -> Self {
-        self.headers.push((X_CONSUL_INDEX, index.max(1).into()));
-        self
+    pub(crate) fn with_index(self, index: u64) -> Self {
+        self.with_header(X_CONSUL_INDEX, Some(index.max(1).into()))
     }
 
     /// Adds `X-Consul-ContentHash`. A client passes it back as `?hash` to wait for a change.
-    pub(crate) fn with_content_hash(mut self, hash: &str) -> Self {
+    pub(crate) fn with_content_hash(self, hash: &str) -> Self {
         let name = HeaderName::from_static("x-consul-contenthash");
-        self.headers
-            .extend(HeaderValue::from_str(hash).map(|hash| (name, hash)));
-        self
+        self.with_header(name, hash.parse().ok())
     }
 
     /// Adds the headers that tell the client how fresh a read is.

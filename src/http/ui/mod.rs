@@ -141,15 +141,12 @@ impl Page {
             let depth = self.path.trim_matches('/').matches('/').count();
             format!("{}{path}", "../".repeat(depth))
         };
-        let mut response = Reply::empty().into_response();
-        *response.status_mut() = StatusCode::MOVED_PERMANENTLY;
-        let headers = response.headers_mut();
-        if let Ok(to) = HeaderValue::from_str(&to) {
-            headers.insert(LOCATION, to);
-        }
-        // Browsers would otherwise cache the redirect forever, even after `content_path` changes.
-        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        response
+        Reply::empty()
+            .with_status(StatusCode::MOVED_PERMANENTLY)
+            .with_header(LOCATION, to.parse().ok())
+            // Browsers would otherwise cache the redirect forever, even after `content_path` changes.
+            .with_header(CACHE_CONTROL, Some(HeaderValue::from_static("no-store")))
+            .into_response()
     }
 
     /// Serves the HTML document, embedding relative URLs for the UI root and the API root.

@@ -168,7 +168,7 @@ async fn execute(context: &Context, request: &ApiRequest, name: &str) -> Handler
     let reply = Reply::encoded_json(body, false).with_freshness(&reading, consistency);
     let reply = reply.with_filtered(is_filtered);
     Ok(if params.has("cached") {
-        reply.with_cache(age.is_some(), age.unwrap_or_default())
+        reply.with_cache(age)
     } else {
         reply
     })
