@@ -10,21 +10,12 @@ use rustls::{AlertDescription, CertificateError};
 
 use super::url::host_and_port;
 
-/// Why a client cannot be created from an [`Access`](super::Access).
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum AccessError {
-    /// A certificate file or server name cannot be used.
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    /// Any other cause, such as an invalid address.
-    #[error(transparent)]
-    Client(#[from] ClientError),
-}
-
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
+    /// A certificate file or server name cannot be used.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
     /// The agent's address cannot be used.
     #[error("agent address {address:?}: {why}")]
     Address {

@@ -20,8 +20,8 @@ use reqwest::{Method, Response, StatusCode, Url};
 use serde::de::DeserializeOwned;
 
 pub use acls::{Seen, noting_acls};
+pub use cause::ClientError;
 use cause::innermost;
-pub use cause::{AccessError, ClientError};
 use liveness::Liveness;
 pub use plain::plain_http;
 use quorate_base::tls;
@@ -150,22 +150,14 @@ impl Client {
             token,
             ..Access::default()
         })
-        .map_err(|error| match error {
-            AccessError::Client(error) => error,
-            AccessError::Tls(error) => ClientError::Sent {
-                verb: "Get",
-                url: address.unwrap_or(ADDRESS_DEFAULT).to_owned(),
-                why: error.to_string(),
-            },
-        })
     }
 
     /// Creates a client.
     ///
     /// # Errors
-    /// [`ClientError::Address`] for an invalid address, [`AccessError::Tls`] for a file that cannot
+    /// [`ClientError::Address`] for an invalid address, [`ClientError::Tls`] for a file that cannot
     /// be used.
-    pub fn with(access: Access) -> Result<Self, AccessError> {
+    pub fn with(access: Access) -> Result<Self, ClientError> {
         let address = access.address.as_deref().unwrap_or(ADDRESS_DEFAULT);
         let Target { base, socket } = parse_address(address, access.wants_tls)?;
         let failed = |why| ClientError::Sent {
