@@ -6,14 +6,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt as _, StreamExt, stream};
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::host::{Host, lock};
 use quorate_base::log::debug;
 use quorate_base::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
 use rand::rngs::StdRng;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::call::Partner;
@@ -49,7 +49,10 @@ const LEAVE_NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone)]
 pub struct Gossip {
     pub(super) driver: Arc<Driver>,
-    tasks: Arc<Tasks>,
+    /// Dropping the set aborts the tasks.
+    tasks: Arc<Mutex<JoinSet<()>>>,
+    /// Whether a task has exited.
+    ended: watch::Receiver<bool>,
     addr: SocketAddr,
 }
 
@@ -65,15 +68,8 @@ pub struct JoinReport {
     pub failed: Vec<(SocketAddr, GossipError)>,
 }
 
-#[derive(Debug)]
-struct Tasks {
-    stop: watch::Sender<bool>,
-    ended: watch::Receiver<bool>,
-    running: Mutex<Vec<JoinHandle<()>>>,
-}
-
 /// Signals on drop that a task has exited, even if the task panicked.
-struct EndGuard(Arc<watch::Sender<bool>>);
+struct EndGuard(watch::Sender<bool>);
 
 impl Drop for EndGuard {
     fn drop(&mut self) {
@@ -532,7 +528,7 @@ impl Gossip {
     /// # Cancel safety
     /// This method is cancel safe.
     pub async fn ended(&self) {
-        let mut ended = self.tasks.ended.clone();
+        let mut ended = self.ended.clone();
         // `wait_for` fails only once all tasks have ended, so the error can be ignored.
         drop(ended.wait_for(|ended| *ended).await);
     }
@@ -540,16 +536,8 @@ impl Gossip {
     /// Stops listening and shuts down the tasks. Unless `leave` was called first, other members see
     /// this agent as failed.
     pub async fn stop(&self) {
-        self.tasks.stop.send_replace(true);
-        let running = {
-            let mut running = lock(&self.tasks.running);
-            std::mem::take(&mut *running)
-        };
-        for task in running {
-            if let Err(error) = task.await {
-                debug!(%error, "gossip task failed");
-            }
-        }
+        let mut tasks = std::mem::take(&mut *lock(&self.tasks));
+        tasks.shutdown().await;
     }
 
     fn spawn(
@@ -568,41 +556,25 @@ impl Gossip {
         let calls = Calls { exchanges, checks };
         let reader = Arc::clone(&socket);
         let driver = Arc::new(Driver::new(state, tuning, host, socket, calls));
-        let (stop, stopped) = watch::channel(false);
         let (ended_in, ended) = watch::channel(false);
-        let ended_in = Arc::new(ended_in);
-        let guard = || EndGuard(Arc::clone(&ended_in));
-        let running = vec![
-            spawn(
-                guard(),
-                run_datagrams(Arc::clone(&driver), reader, stopped.clone()),
-            ),
-            spawn(
-                guard(),
-                run_listener(Arc::clone(&driver), listener, stopped.clone()),
-            ),
-            spawn(
-                guard(),
-                run_calls(Arc::clone(&driver), due_exchanges, stopped.clone()),
-            ),
-            spawn(guard(), run_calls(Arc::clone(&driver), due_checks, stopped)),
-        ];
-        let tasks = Tasks {
-            stop,
-            ended,
-            running: Mutex::new(running),
-        };
+        let mut tasks = JoinSet::new();
+        for task in [
+            run_datagrams(Arc::clone(&driver), reader).boxed(),
+            run_listener(Arc::clone(&driver), listener).boxed(),
+            run_calls(Arc::clone(&driver), due_exchanges).boxed(),
+            run_calls(Arc::clone(&driver), due_checks).boxed(),
+        ] {
+            let guard = EndGuard(ended_in.clone());
+            tasks.spawn(async move {
+                let _guard = guard;
+                task.await;
+            });
+        }
         Self {
             driver,
-            tasks: Arc::new(tasks),
+            tasks: Arc::new(Mutex::new(tasks)),
+            ended,
             addr,
         }
     }
-}
-
-fn spawn(guard: EndGuard, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-    tokio::spawn(async move {
-        let _guard = guard;
-        task.await;
-    })
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use quorate_base::host::Datagrams;
 use quorate_base::log::debug;
-use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until};
 
 use super::Driver;
@@ -22,12 +21,8 @@ const BURST: u32 = 64;
 /// The delay before retrying after a socket read error.
 const ERROR_BACKOFF: Duration = Duration::from_millis(10);
 
-/// Receives datagrams and runs timers until `stop` is signalled.
-pub(crate) async fn run_datagrams(
-    driver: Arc<Driver>,
-    socket: Arc<dyn Datagrams>,
-    mut stop: watch::Receiver<bool>,
-) {
+/// Receives datagrams and runs timers.
+pub(crate) async fn run_datagrams(driver: Arc<Driver>, socket: Arc<dyn Datagrams>) {
     // One extra byte, to recognise datagrams that are too long.
     let mut buffer = vec![0; DATAGRAM_BYTES_MAX + 1];
     let mut burst = 0;
@@ -39,7 +34,6 @@ pub(crate) async fn run_datagrams(
         let wake = driver.step(|machine, _| machine.next_wake());
         tokio::select! {
             biased;
-            _ = stop.changed() => return,
             received = socket.receive(&mut buffer) => {
                 burst += 1;
                 match received {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_base::host::{Listener, OldestFirst, Refused, descriptor_share};
 use quorate_base::log::warn;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -28,12 +28,8 @@ const SILENT_MAX: usize = 256;
 /// The delay before retrying after `accept` fails, typically for lack of file descriptors.
 const ERROR_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Accepts connections until `stop` is signalled.
-pub(crate) async fn run_listener(
-    driver: Arc<Driver>,
-    listener: Box<dyn Listener>,
-    mut stop: watch::Receiver<bool>,
-) {
+/// Accepts connections.
+pub(crate) async fn run_listener(driver: Arc<Driver>, listener: Box<dyn Listener>) {
     let mut streams = JoinSet::new();
     // With few file descriptors, gossip takes a twelfth of them, which leaves raft its share.
     let streams_max = (SILENT_MAX + 2 * SERVED_MAX).min(descriptor_share() / 4);
@@ -42,7 +38,6 @@ pub(crate) async fn run_listener(
     let mut refused = Refused::default();
     loop {
         tokio::select! {
-            _ = stop.changed() => return,
             accepted = listener.accept(), if streams.len() < streams_max => match accepted {
                 Ok((stream, addr)) => {
                     let driver = Arc::clone(&driver);
@@ -62,17 +57,11 @@ pub(crate) async fn run_listener(
     }
 }
 
-/// Receives requests from `calls` until `stop` is signalled. For each request, spawns a task that
-/// exchanges member lists with a peer.
-pub(crate) async fn run_calls(
-    driver: Arc<Driver>,
-    mut calls: mpsc::Receiver<Call>,
-    mut stop: watch::Receiver<bool>,
-) {
+/// For each request in `calls`, spawns a task that exchanges member lists with a peer.
+pub(crate) async fn run_calls(driver: Arc<Driver>, mut calls: mpsc::Receiver<Call>) {
     let mut running = JoinSet::new();
     loop {
         tokio::select! {
-            _ = stop.changed() => return,
             Some(call) = calls.recv(), if running.len() < CALLS_AT_ONCE => {
                 let driver = Arc::clone(&driver);
                 running.spawn(async move { run(&driver, call).await });
