@@ -42,7 +42,7 @@ const INLINE_ROWS_MAX: usize = 1_024;
 const TERMS_MAX: usize = 1_024;
 
 /// The part of the state machine that is shared with readers.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Published {
     state: ArcSwap<State>,
     applied: watch::Sender<u64>,
@@ -107,14 +107,7 @@ impl Machine {
     /// Creates an empty state machine; openraft then installs the last snapshot and replays the
     /// log. The returned channel closes when the state machine is dropped.
     pub(super) fn new(snapshots: Arc<SnapshotStore>) -> (Self, Arc<Published>, mpsc::Receiver<()>) {
-        let published = Arc::new(Published {
-            state: ArcSwap::default(),
-            applied: watch::Sender::new(0),
-            watchers: Arc::default(),
-            lock_delays: LockDelays::default(),
-            log_sizes: LogSizes::default(),
-            past_voters: Mutex::default(),
-        });
+        let published = Arc::new(Published::default());
         let (running, ended) = mpsc::channel(1);
         let machine = Self {
             state: State::default(),
