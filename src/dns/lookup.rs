@@ -57,8 +57,7 @@ impl Responder {
             .iter()
             .flat_map(|found| self.served(found, None))
             .collect();
-        let ttl = seconds(self.settings.node_ttl);
-        let mut records = records::name_servers(&servers, &Question { ttl, ..*question });
+        let mut records = records::name_servers(&servers, question);
         if question.kind == RecordType::SOA {
             records.authorities = std::mem::take(&mut records.answers);
             records.answers.push(self.soa(question.zone));
@@ -133,22 +132,15 @@ impl Responder {
         target: &Target,
         question: &Question<'_>,
     ) -> Result<Records, ResponseCode> {
-        let ttl = seconds(self.settings.node_ttl);
         match target {
             Target::Nothing => Err(ResponseCode::NXDomain),
-            Target::Address(address) => Ok(records::of_address(
-                *address,
-                &Question { ttl, ..*question },
-            )),
+            Target::Address(address) => Ok(records::of_address(*address, question)),
             Target::Node(node) => match self
                 .find_in(reader, query::node_services(node.clone()))
                 .await?
                 .value()
             {
-                Ok(Some(items)) => {
-                    let node = &items.node.info;
-                    Ok(records::of_node(node, &Question { ttl, ..*question }))
-                }
+                Ok(Some(items)) => Ok(records::of_node(&items.node.info, question)),
                 _ => Err(ResponseCode::NXDomain),
             },
             Target::Service { name, tag, port } => {
@@ -368,6 +360,6 @@ impl Responder {
     }
 }
 
-fn seconds(time: Duration) -> u32 {
+pub(super) fn seconds(time: Duration) -> u32 {
     u32::try_from(time.as_secs()).unwrap_or(u32::MAX)
 }

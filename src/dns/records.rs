@@ -30,7 +30,7 @@ pub(super) struct Question<'a> {
     pub(super) kind: RecordType,
     /// The name of the port that SRV records show, instead of the default port.
     pub(super) port: Option<&'a str>,
-    /// The TTL of the records, in seconds.
+    /// The TTL of the records, in seconds. It is that of nodes, until a service lookup sets its own.
     pub(super) ttl: u32,
     /// Maximum number of answer records to build.
     pub(super) max_answers: usize,

@@ -12,6 +12,7 @@ use quorate_base::types::Datacenter;
 use quorate_config::{Config, DnsConfig};
 
 use super::encode::{self, Limits};
+use super::lookup::seconds;
 use super::records::{Question, Records};
 use super::recursors::Recursors;
 use super::request::{self, Fault};
@@ -91,7 +92,7 @@ impl Responder {
                     name: &query.name,
                     kind: query.query_type,
                     port: None,
-                    ttl: 0,
+                    ttl: seconds(self.settings.node_ttl),
                     adds_metadata: self.settings.enable_additional_node_meta_txt,
                     // Build one extra record. If the encoder gets more records than the limit
                     // allows, it knows that the response is incomplete.
