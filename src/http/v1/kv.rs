@@ -56,18 +56,7 @@ async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
     if may_stream && let Some(reply) = Box::pin(stream(context, &request.rest, options)).await? {
         return Ok(reply);
     }
-    let found = match &request.cleaned_rest {
-        None => listing::read_with(context, query(request.rest.clone()), options).await?,
-        Some(cleaned) => {
-            Box::pin(read_either(
-                context,
-                [&request.rest, cleaned],
-                query,
-                options,
-            ))
-            .await?
-        }
-    };
+    let found = read(context, request, query, options).await?;
     let reply = match found.value()?.first() {
         None => Reply::nothing().with_filtered(found.is_filtered),
         Some(one) if request.params.has("raw") && !is_tree => Reply::raw(one.entry.value.clone()),
@@ -119,18 +108,7 @@ async fn keys(context: Context, request: ApiRequest) -> HandlerResult {
             query::keys(prefix, separator.clone())
         }
     };
-    let found = match &request.cleaned_rest {
-        None => listing::read_with(&context, query(request.rest.clone()), options).await?,
-        Some(cleaned) => {
-            Box::pin(read_either(
-                &context,
-                [&request.rest, cleaned],
-                query,
-                options,
-            ))
-            .await?
-        }
-    };
+    let found = read(&context, &request, query, options).await?;
     let prefix = request.cleaned_rest.as_deref().unwrap_or(&request.rest);
     if found.value()?.is_empty() && !prefix.is_empty() {
         return Ok(Reply::nothing()
@@ -138,6 +116,20 @@ async fn keys(context: Context, request: ApiRequest) -> HandlerResult {
             .with_freshness(&found.reading, options.consistency));
     }
     listing::reply(&context, &request, &found, |keys, json| json.value(keys)).await
+}
+
+/// Reads the key or prefix in the request's path.
+async fn read<T: 'static>(
+    context: &Context,
+    request: &ApiRequest,
+    query: impl Fn(String) -> Typed<Vec<T>>,
+    options: Options,
+) -> Result<ReadResult<Vec<T>>, Refusal> {
+    let Some(cleaned) = &request.cleaned_rest else {
+        return listing::read_with(context, query(request.rest.clone()), options).await;
+    };
+    let spellings: [&str; 2] = [&request.rest, cleaned];
+    Box::pin(read_either(context, spellings, query, options)).await
 }
 
 /// Reads the key as it was sent, or else the cleaned one.
