@@ -77,8 +77,8 @@ async fn elsewhere(subject: &Subject<'_>, page: &str) -> Option<Fault> {
     }
     let server = FakeServer::new(subject.sample, Behavior::Body(body));
     let _outcome = subject.ask(&subject.text, &server, LIMITS).await;
-    let foreign_hosts = server.foreign_hosts();
-    (!foreign_hosts.is_empty()).then(|| Fault::new(rule, foreign_hosts.join(", ")))
+    let is_followed = server.is_asked_elsewhere();
+    is_followed.then(|| Fault::new(rule, ELSEWHERE))
 }
 
 /// Checks that a lookup does not report a complete result when its last page cannot be read.

@@ -1,7 +1,7 @@
 //! An in-memory fake of a cloud's HTTP API. It opens no socket.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use reqwest::header::{HeaderMap, HeaderValue};
@@ -50,8 +50,9 @@ struct State {
     pages: Vec<(String, String)>,
     before: Vec<(String, String)>,
     asked: AtomicUsize,
-    foreign_hosts: Mutex<Vec<String>>,
-    open: AtomicUsize,
+    is_asked_elsewhere: AtomicBool,
+    /// Each request in progress holds a clone.
+    open: Arc<()>,
 }
 
 /// The simulated server.
@@ -65,8 +66,8 @@ impl FakeServer {
             pages: sample.pages.clone(),
             before: sample.before.clone(),
             asked: AtomicUsize::new(0),
-            foreign_hosts: Mutex::default(),
-            open: AtomicUsize::new(0),
+            is_asked_elsewhere: AtomicBool::new(false),
+            open: Arc::default(),
         }))
     }
 
@@ -91,24 +92,17 @@ impl FakeServer {
 
     /// How many requests are in progress.
     pub(super) fn open(&self) -> usize {
-        self.0.open.load(Ordering::SeqCst)
+        Arc::strong_count(&self.0.open) - 1
     }
 
-    /// Other hosts to which requests were sent.
-    pub(super) fn foreign_hosts(&self) -> Vec<String> {
-        let foreign_hosts = self.0.foreign_hosts.lock();
-        foreign_hosts
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+    /// Whether a request went to the host that the sample's links were changed to.
+    pub(super) fn is_asked_elsewhere(&self) -> bool {
+        self.0.is_asked_elsewhere.load(Ordering::SeqCst)
     }
 
     fn answer(&self, request: &Request) -> Option<Result<Reply, HttpError>> {
-        let host = request.url.host_str().unwrap_or_default().to_owned();
-        if host == super::pages::ELSEWHERE {
-            let foreign_hosts = self.0.foreign_hosts.lock();
-            foreign_hosts
-                .unwrap_or_else(PoisonError::into_inner)
-                .push(host);
+        if request.url.host_str() == Some(super::pages::ELSEWHERE) {
+            self.0.is_asked_elsewhere.store(true, Ordering::SeqCst);
         }
         let target = format!(
             "{}?{} {}",
@@ -170,29 +164,17 @@ pub(super) fn repeated(request: &Request) -> String {
     serde_json::json!({ "message": text }).to_string()
 }
 
-/// A guard held while the fake server handles a request. Dropping it decrements the count of open
-/// requests.
-#[derive(Debug)]
-struct Open(FakeServer);
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.0.0.open.fetch_sub(1, Ordering::SeqCst);
-    }
-}
-
 impl Http for FakeServer {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
-        self.0.open.fetch_add(1, Ordering::SeqCst);
-        let open = Open(self.clone());
+        let open = Arc::clone(&self.0.open);
         Box::pin(async move {
-            let _open = open;
             // Yield once, so that tests can drop a lookup while its request is in flight.
             tokio::task::yield_now().await;
-            match self.answer(&request) {
-                Some(reply) => reply,
-                None => std::future::pending().await,
-            }
+            let Some(reply) = self.answer(&request) else {
+                return std::future::pending().await;
+            };
+            drop(open);
+            reply
         })
     }
 }
