@@ -1,6 +1,5 @@
 //! Reads this machine's identity, location and group from the cloud's metadata service.
 
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::NAME;
@@ -108,29 +107,11 @@ async fn aws(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<ThisMach
     Ok(ThisMachine { group, ..local })
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct AzureMachine {
-    az_environment: Option<String>,
-    resource_id: String,
-    subscription_id: String,
-    resource_group_name: String,
-    vm_scale_set_name: Option<String>,
-    tags_list: Option<Vec<AzureTag>>,
-}
-
-#[derive(Debug, Deserialize)]
-struct AzureTag {
-    name: String,
-    value: String,
-}
-
 async fn azure(
     metadata: &Metadata<'_>,
     tag: Option<[&str; 2]>,
 ) -> Result<ThisMachine, ResolveError> {
-    let path = "metadata/instance/compute?api-version=2021-08-01";
-    let local: AzureMachine = metadata.json(path).await?;
+    let local = metadata.azure_machine().await?;
     let set = local.vm_scale_set_name.filter(|set| !set.is_empty());
     let group = match (set, tag) {
         (Some(set), None) => vec![
@@ -141,9 +122,9 @@ async fn azure(
         _ => Vec::new(),
     };
     let mut tags = local.tags_list.into_iter().flatten();
-    let is_wanted = |found: AzureTag| {
-        tag.is_some_and(|[key, value]| found.name.eq_ignore_ascii_case(key) && found.value == value)
-    };
+    let has_tag = tag.is_some_and(|[key, value]| {
+        tags.any(|found| found.name.eq_ignore_ascii_case(key) && found.value == value)
+    });
     // The metadata service does not always use the documented case.
     let is_local = |name: &&str| {
         local
@@ -157,7 +138,7 @@ async fn azure(
     let mut location = vec![("subscription_id", local.subscription_id)];
     location.extend(environment.map(|name| ("environment", name.to_owned())));
     Ok(ThisMachine {
-        has_tag: tags.any(is_wanted),
+        has_tag,
         id: Some(local.resource_id),
         location,
         group: Group::Of(group),

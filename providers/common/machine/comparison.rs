@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::endpoints::AWS_VARIABLE;
@@ -55,12 +54,6 @@ struct Own {
     tag_key: Option<String>,
     /// A phrase such as `has the tag role=server`.
     tags: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Tag {
-    name: String,
-    value: String,
 }
 
 /// Adds the searched place and the comparison to the lookup's notes, within the time that is `left`.
@@ -169,16 +162,7 @@ async fn aws(metadata: &Metadata<'_>, key: &str, own: &mut Own) -> Result<(), Re
 }
 
 async fn azure(metadata: &Metadata<'_>, key: &str, own: &mut Own) -> Result<(), ResolveError> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Compute {
-        subscription_id: String,
-        resource_group_name: String,
-        vm_scale_set_name: Option<String>,
-        tags_list: Option<Vec<Tag>>,
-    }
-    let path = "metadata/instance/compute?api-version=2021-08-01";
-    let compute: Compute = metadata.json(path).await?;
+    let compute = metadata.azure_machine().await?;
     let set = compute.vm_scale_set_name.filter(|set| !set.is_empty());
     let set = set.map_or_else(String::new, |set| format!(", scale set {set}"));
     own.place = Some(format!(
@@ -191,7 +175,7 @@ async fn azure(metadata: &Metadata<'_>, key: &str, own: &mut Own) -> Result<(), 
     own.tag_key = name.map(str::to_owned);
     own.place_value = compute.subscription_id;
     own.tags = Some(match tags.iter().find(|tag| name == Some(&tag.name)) {
-        Some(Tag { name, value }) => format!("has the tag {name}={value}"),
+        Some(tag) => format!("has the tag {}={}", tag.name, tag.value),
         None => listed("tag names", &names),
     });
     Ok(())
@@ -241,6 +225,7 @@ mod tests {
         Key::optional("tag_value", ""),
     ];
     const AZURE: &str = r#"{"subscriptionId": "s", "resourceGroupName": "g", "vmScaleSetName": "",
+        "resourceId": "/vm",
         "tagsList": [{"name": "pin", "value": "hush"}, {"name": "role", "value": "server"}]}"#;
     const WRONG: &str = "provider=aws region=eu-west-1 tag_key=Role tag_value=server";
 

@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use reqwest::Method;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -38,6 +39,24 @@ const TOKEN_SECONDS: &str = "300";
 
 /// The version of IBM's metadata API.
 const IBM_VERSION: &str = "2025-08-26";
+
+/// What Azure's service reports about this machine.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct AzureMachine {
+    pub(crate) az_environment: Option<String>,
+    pub(crate) resource_id: String,
+    pub(crate) subscription_id: String,
+    pub(crate) resource_group_name: String,
+    pub(crate) vm_scale_set_name: Option<String>,
+    pub(crate) tags_list: Option<Vec<AzureTag>>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct AzureTag {
+    pub(crate) name: String,
+    pub(crate) value: String,
+}
 
 /// The metadata service, with its token.
 #[derive(Debug, Clone)]
@@ -184,6 +203,12 @@ impl<'a> Metadata<'a> {
             .and_then(Value::as_str)
             .map(str::to_owned);
         text.ok_or_else(|| self.malformed(&path, "unexpected format"))
+    }
+
+    /// Fetches Azure's description of this machine.
+    pub(crate) async fn azure_machine(&self) -> Result<AzureMachine, ResolveError> {
+        let path = "metadata/instance/compute?api-version=2021-08-01";
+        self.json(path).await
     }
 
     /// Fetches the raw value at `path`; `None` if it does not exist.
