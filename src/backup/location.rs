@@ -77,10 +77,12 @@ impl Location {
         format!("{}://{}", self.service.scheme(), parts.join("/"))
     }
 
-    /// The place with this name below this one.
+    /// The place with this name below this one. A slash at the end is ignored, and so is an empty name.
     pub fn below(&self, name: &str) -> Self {
         let mut below = self.clone();
-        below.path.extend(name.split('/').map(str::to_owned));
+        below
+            .path
+            .extend(name.split_terminator('/').map(str::to_owned));
         below
     }
 

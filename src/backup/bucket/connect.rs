@@ -23,6 +23,7 @@ use tokio::time::{Instant, timeout};
 
 use super::error::{Action, StoreError, innermost, refuses_credentials};
 use super::transport::Transport;
+use super::{Bucket, BucketError, RECORD_TIMEOUT, silence};
 use crate::{Location, Service};
 
 /// The clouds hand out credentials that last at least five minutes.
@@ -38,26 +39,57 @@ type Credentials<T> = Arc<dyn CredentialProvider<Credential = T>>;
 /// The keys by which a provider string names credentials of its own.
 const CREDENTIAL_KEYS: [&str; 3] = ["access_key_id", "client_id", "credentials_file"];
 
-/// Like [`connect`], for an agent of `datacenter`.
-///
-/// The credentials in a provider string may be meant only for listing machines. If the store refuses
-/// them and accepts those of the machine, the machine's are used.
-pub(super) async fn connect_agent(
-    location: &Location,
-    datacenter: &str,
-    io: &Io,
-    queries: &[Query],
-) -> Result<(Store, Path), StoreError> {
-    let of_provider = connect(location, io, queries).await?;
-    if uses_credentials_of(queries, location)
-        && let Err(error) = try_to_list(&of_provider, datacenter).await
-        && refuses_credentials(&error)
-        && let Ok(of_machine) = Box::pin(connect(location, io, &[])).await
-        && let Ok(Ok(())) = timeout(FALLBACK_TIMEOUT, try_to_list(&of_machine, datacenter)).await
-    {
-        return Ok(of_machine);
+impl Bucket {
+    /// Opens a place with the credentials of its URL, or of this machine.
+    pub async fn open(location: &Location, io: &Io) -> Result<Self, BucketError> {
+        opened(location, Box::pin(connect(location, io, &[]))).await
     }
-    Ok(of_provider)
+
+    /// Opens a datacenter's folder for its agent. `queries` are those of `retry_join`, which may have
+    /// credentials for the same cloud.
+    ///
+    /// Those may be meant only for listing machines. If the store refuses them and accepts those of
+    /// the machine, the machine's are used.
+    pub async fn open_datacenter(
+        location: &Location,
+        datacenter: &str,
+        io: &Io,
+        queries: &[Query],
+    ) -> Result<Self, BucketError> {
+        let connecting = async {
+            let of_provider = connect(location, io, queries).await?.below(datacenter);
+            if uses_credentials_of(queries, location)
+                && let Err(error) = of_provider.try_to_list().await
+                && refuses_credentials(&error)
+                && let Ok(place) = Box::pin(connect(location, io, &[])).await
+                && let of_machine = place.below(datacenter)
+                && let Ok(Ok(())) = timeout(FALLBACK_TIMEOUT, of_machine.try_to_list()).await
+            {
+                return Ok(of_machine);
+            }
+            Ok(of_provider)
+        };
+        opened(location, Box::pin(connecting)).await
+    }
+
+    /// Lists a folder that has no objects, so that the answer is short. It lies in the datacenter's
+    /// folder, because a policy may allow nothing else.
+    async fn try_to_list(&self) -> object_store::Result<()> {
+        let folder = self.path("access-check");
+        self.store
+            .list_with_delimiter(Some(&folder))
+            .await
+            .map(drop)
+    }
+}
+
+async fn opened(
+    location: &Location,
+    connecting: impl Future<Output = Result<Bucket, StoreError>>,
+) -> Result<Bucket, BucketError> {
+    let opened = timeout(RECORD_TIMEOUT, connecting).await;
+    let opened = opened.unwrap_or_else(|_| Err(silence(RECORD_TIMEOUT)));
+    opened.map_err(|why| why.during(&format!("cannot open {location}")))
 }
 
 fn uses_credentials_of(queries: &[Query], location: &Location) -> bool {
@@ -78,21 +110,15 @@ const fn provider_of(service: Service) -> Option<&'static str> {
     }
 }
 
-/// Lists a folder that has no objects, so that the answer is short. It lies in the datacenter's folder,
-/// because a policy may allow nothing else.
-async fn try_to_list((store, root): &(Store, Path), datacenter: &str) -> object_store::Result<()> {
-    let folder = root.clone().join(datacenter).join("access-check");
-    store.list_with_delimiter(Some(&folder)).await.map(drop)
-}
-
-/// Returns the store, and the location's path in it.
-pub(super) async fn connect(
-    location: &Location,
-    io: &Io,
-    queries: &[Query],
-) -> Result<(Store, Path), StoreError> {
+async fn connect(location: &Location, io: &Io, queries: &[Query]) -> Result<Bucket, StoreError> {
+    let bucket = |store, root| Bucket {
+        store,
+        root,
+        location: location.clone(),
+        keys: None,
+    };
     let Some(provider) = provider_of(location.service) else {
-        return Ok((folder(location).await?, Path::default()));
+        return Ok(bucket(folder(location).await?, Path::default()));
     };
     let access = StorageAccess::new(io, provider, queries)?;
     let http = Transport {
@@ -104,8 +130,8 @@ pub(super) async fn connect(
         Service::Google => google(location, http, access),
         _ => s3(location, http, access).await?,
     };
-    let root = Path::parse(location.path.join("/")).map_err(|it| it.to_string())?;
-    Ok((store.map_err(|it| innermost(&it))?, root))
+    let root = Path::parse(location.path.join("/")).map_err(|error| error.to_string())?;
+    Ok(bucket(store.map_err(|error| innermost(&error))?, root))
 }
 
 /// The folder has to exist, because a missing one may be a disk that is not mounted.

@@ -35,13 +35,6 @@ pub fn split(path: &str) -> Option<(&str, Name)> {
 }
 
 impl Bucket {
-    /// The place of a folder that [`split`] has returned.
-    #[must_use]
-    pub fn folder(&self, folder: &str) -> Self {
-        let name = folder.strip_suffix('/');
-        name.map_or_else(|| self.clone(), |name| self.below(name))
-    }
-
     /// The manifest as new servers would see it. The commands also work if it cannot be read.
     pub async fn manifest_with_rivals(&self) -> Option<Manifest> {
         let mut manifest = self.manifest().await.ok()??;
@@ -58,7 +51,7 @@ impl Bucket {
         let folders = paths.iter().filter_map(|path| Some(split(path)?.0));
         let mut rivals = BTreeSet::new();
         for folder in folders.collect::<BTreeSet<_>>() {
-            let manifest = self.folder(folder).manifest_with_rivals().await;
+            let manifest = self.below(folder).manifest_with_rivals().await;
             rivals.extend(manifest.into_iter().flat_map(|manifest| manifest.rivals));
         }
         let mut all = Vec::new();

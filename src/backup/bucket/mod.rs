@@ -32,7 +32,6 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 use quorate_base::types::ClusterId;
-use quorate_providers::{Io, Query};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -76,41 +75,6 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// Opens a place with the credentials of its URL, or of this machine.
-    pub async fn open(location: &Location, io: &Io) -> Result<Self, BucketError> {
-        Self::from_connection(location, Box::pin(connect::connect(location, io, &[]))).await
-    }
-
-    /// Opens a datacenter's folder for its agent. `queries` are those of `retry_join`, which may have
-    /// credentials for the same cloud.
-    pub async fn open_datacenter(
-        location: &Location,
-        datacenter: &str,
-        io: &Io,
-        queries: &[Query],
-    ) -> Result<Self, BucketError> {
-        let connecting = Box::pin(connect::connect_agent(location, datacenter, io, queries));
-        Ok(Self::from_connection(location, connecting)
-            .await?
-            .below(datacenter))
-    }
-
-    async fn from_connection(
-        location: &Location,
-        connecting: impl Future<Output = Result<(Arc<dyn ObjectStore>, Path), StoreError>>,
-    ) -> Result<Self, BucketError> {
-        let opened = timeout(RECORD_TIMEOUT, connecting).await;
-        let opened = opened.unwrap_or_else(|_| Err(silence(RECORD_TIMEOUT)));
-        let (store, root) = opened.map_err(|why| why.during(&format!("cannot open {location}")))?;
-        let location = location.clone();
-        Ok(Self {
-            store,
-            root,
-            location,
-            keys: None,
-        })
-    }
-
     /// Signs and verifies the manifest and the claims with these keys.
     #[must_use]
     pub fn signing_with(self, keys: Keys) -> Self {
@@ -129,7 +93,8 @@ impl Bucket {
     }
 
     fn path(&self, name: &str) -> Path {
-        name.split('/').fold(self.root.clone(), Path::join)
+        name.split_terminator('/')
+            .fold(self.root.clone(), Path::join)
     }
 
     /// The URL of an object at this place.
@@ -148,11 +113,7 @@ impl Bucket {
             Ok(Err(error)) => StoreError::new(&error, action, &self.location),
             Err(_elapsed) => silence(limit),
         };
-        let url = match name {
-            "" => self.location.to_string(),
-            name => self.url(name),
-        };
-        Err(why.during(&format!("cannot {} {url}", action.verb())))
+        Err(why.during(&format!("cannot {} {}", action.verb(), self.url(name))))
     }
 
     /// All objects below this place. Only an empty result here shows that there are none.

@@ -211,7 +211,7 @@ async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure
         if (folder.strip_suffix('/').zip(wanted)).is_some_and(|(name, wanted)| name != wanted) {
             continue;
         }
-        let datacenter = bucket.folder(folder);
+        let datacenter = bucket.below(folder);
         let manifest = datacenter.manifest_with_rivals().await;
         if let Some(manifest) = manifest.as_ref().filter(|manifest| manifest.is_disputed()) {
             return Err(Failure::new(format!(
