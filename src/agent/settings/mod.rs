@@ -15,10 +15,10 @@ use quorate_api::warnings::Warnings;
 use quorate_base::log::{error, info, warn};
 use quorate_base::telemetry::Level;
 use quorate_base::tls::{ClusterSecret, Tls};
-use quorate_base::types::{Warning, WarningCode};
+use quorate_base::types::{Warning, WarningCode, join_with};
 use quorate_config::{AclConfig, Config, DnsConfig, HttpConfig, Setting};
 use quorate_enrol::{Issuer, Rules};
-use quorate_gossip::{Gossip, Keys};
+use quorate_gossip::Gossip;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -123,6 +123,7 @@ impl Settings {
     pub(crate) fn reload(&self, reload: &Reloader) -> Result<(), String> {
         let applied = self.apply(reload);
         let warning = applied.as_ref().err().map(|problems| {
+            error!(target: "agent", error = problems, "settings not reloaded, keeping the previous settings");
             let problems = problems.split_whitespace().collect::<Vec<_>>().join(" ");
             Warning::new(
                 format!("the last reload changed nothing: {problems}"),
@@ -149,16 +150,18 @@ impl Settings {
     }
 
     fn apply(&self, reload: &Reloader) -> Result<(), String> {
-        let Loaded {
-            mut next,
-            keys,
-            rpc,
-            https,
-            rules,
-        } = self.read(reload).inspect_err(|problems| {
-            error!(target: "agent", error = problems, "settings not reloaded, keeping the previous settings");
-        })?;
-        let before = self.now();
+        let (mut next, before) = ((reload.load)()?, self.now());
+        if next.enrolment.secure_join.takes_name && before.enrolment.secure_join.takes_name {
+            next.node_name.clone_from(&before.node_name);
+        }
+        if next.picks_address && before.picks_address {
+            next.advertise_addr = before.advertise_addr;
+        }
+        let keys = gossip_keys::of(&next).map_err(|error| error.to_string())?;
+        let https = next.load_https().map_err(|error| error.to_string())?;
+        let rpc = Tls::load_signed(&next.tls_of_rpc(), self.tls.signed());
+        let rpc = rpc.map_err(|error| error.to_string())?;
+        let rules = Rules::new(&next)?;
         let toggles_encryption = gossip_keys::toggles_encryption(&before, &next);
         let is_applied =
             |one: &&'static Setting| one.is_reloaded && !(toggles_encryption && is_key(one));
@@ -167,32 +170,13 @@ impl Settings {
             changed.into_iter().partition(is_applied);
         let has_new_keys = applied.iter().any(|one| is_key(one));
         if let Some(keys) = keys.filter(|_| has_new_keys) {
-            self.gossip.configure_keys(keys).inspect_err(|error| {
-                error!(target: "agent", error, "settings not reloaded: cannot update the keyring");
-            })?;
+            self.gossip.configure_keys(keys)?;
         }
+        // Nothing fails from here on, so a reload applies everything or nothing.
         self.tls.take(&rpc);
         self.https.take(&https);
-        let mut need_restart: Vec<&str> = need_restart.iter().map(|it| it.key).collect();
-        if before.secret.content.is_some() != next.secret.content.is_some() {
-            need_restart.push("secure_join.secret");
-        }
         self.check_secret_file(&next);
-        if next.files.environment() != self.environment {
-            need_restart.push("the variables of consul.env");
-        }
-        next.files.needs_restart = !need_restart.is_empty();
-        let need_restart = need_restart.join(", ");
-        if !need_restart.is_empty() {
-            warn!(target: "agent", settings = need_restart.as_str(), "changed settings need a restart");
-        }
-        let warning = (!need_restart.is_empty()).then(|| {
-            Warning::new(
-                format!("a reload cannot change {need_restart}"),
-                "Restart the agent, or undo the change and reload it (`systemctl reload quorate`).",
-            )
-        });
-        self.warnings.set(WarningCode::RestartNeeded, warning);
+        next.files.needs_restart = self.warn_of_restart(&before, &next, &need_restart);
         warn_of_unmet_needs(&self.warnings, &next);
         (reload.set_log_level)(next.log_level);
         let next = Arc::new(reloaded(&before, next, has_new_keys));
@@ -200,8 +184,30 @@ impl Settings {
             issuer.reload(quorate_enrol::Policy::new(Arc::clone(&next), rules));
         }
         self.now.send_replace(next);
-        info!(target: "agent", settings = names(&applied), "settings reloaded");
+        let names = join_with(applied.iter().map(|setting| setting.key), ", ");
+        info!(target: "agent", settings = names, "settings reloaded");
         Ok(())
+    }
+
+    /// Names what only a restart applies, which includes the `changed` settings. Returns whether there is any.
+    fn warn_of_restart(&self, before: &Config, next: &Config, changed: &[&Setting]) -> bool {
+        let mut names: Vec<&str> = changed.iter().map(|setting| setting.key).collect();
+        if before.secret.content.is_some() != next.secret.content.is_some() {
+            names.push("secure_join.secret");
+        }
+        if next.files.environment() != self.environment {
+            names.push("the variables of consul.env");
+        }
+        let names = names.join(", ");
+        let warning = (!names.is_empty()).then(|| {
+            warn!(target: "agent", settings = names.as_str(), "changed settings need a restart");
+            Warning::new(
+                format!("a reload cannot change {names}"),
+                "Restart the agent, or undo the change and reload it (`systemctl reload quorate`).",
+            )
+        });
+        self.warnings.set(WarningCode::RestartNeeded, warning);
+        !names.is_empty()
     }
 
     /// The server also checks that by itself, but too late for the result of this reload.
@@ -215,29 +221,6 @@ impl Settings {
         });
         let warning = why.map(|why| secret_history::unusable(next, &why));
         self.warnings.set(WarningCode::SecretFileUnusable, warning);
-    }
-
-    /// Reads and validates everything, without applying it.
-    fn read(&self, reload: &Reloader) -> Result<Loaded, String> {
-        let (mut next, before) = ((reload.load)()?, self.now());
-        if next.enrolment.secure_join.takes_name && before.enrolment.secure_join.takes_name {
-            next.node_name.clone_from(&before.node_name);
-        }
-        if next.picks_address && before.picks_address {
-            next.advertise_addr = before.advertise_addr;
-        }
-        let keys = gossip_keys::of(&next).map_err(|error| error.to_string())?;
-        let https = next.load_https();
-        let https = https.map_err(|error| error.to_string())?;
-        let rpc = Tls::load_signed(&next.tls_of_rpc(), self.tls.signed());
-        let rpc = rpc.map_err(|error| error.to_string())?;
-        Ok(Loaded {
-            rules: Rules::new(&next)?,
-            next,
-            keys,
-            rpc,
-            https,
-        })
     }
 }
 
@@ -296,21 +279,7 @@ fn reloaded(before: &Config, next: Config, has_new_keys: bool) -> Config {
     config
 }
 
-/// A reloaded configuration, together with its gossip keys and TLS certificates.
-struct Loaded {
-    next: Config,
-    keys: Option<Keys>,
-    rpc: Tls,
-    https: Tls,
-    rules: Rules,
-}
-
 /// Whether this setting is a gossip key.
 fn is_key(setting: &Setting) -> bool {
     matches!(setting.key, "encrypt" | "encrypt_accept")
-}
-
-fn names(settings: &[&'static Setting]) -> String {
-    let names: Vec<&str> = settings.iter().map(|setting| setting.key).collect();
-    names.join(", ")
 }
