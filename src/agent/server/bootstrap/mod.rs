@@ -20,6 +20,7 @@ mod round;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use quorate_autojoin::bootstrap::machines::Claims;
 use quorate_autojoin::bootstrap::{
     self, Answer, Change, Decision, Ledger, LedgerState, Message, Proposal, Question, Says,
@@ -36,7 +37,6 @@ use crate::error::End;
 use crate::membership::conflicts;
 use crate::tasks::publish;
 
-use events::Events;
 use facts::ProposalStatuses;
 pub(crate) use facts::expectation;
 pub(crate) use gate::{Gate, Partners, Plan};
@@ -172,16 +172,15 @@ impl BootstrapDriver {
 
     async fn run_protocol(self: Arc<Self>) {
         let mut failures = round::Failures::default();
-        let mut events = Events::new(&self.deps);
         loop {
-            events.mark();
+            let event = events::next_change(&self.deps);
             let decision = {
                 let view = self.view(&*self.ledger_store.lock().await);
                 let decision = bootstrap::decide(&view);
                 self.publish_progress(&view, &decision);
                 decision
             };
-            match self.perform(decision, &mut failures, &mut events).await {
+            match self.perform(decision, &mut failures, event).await {
                 Ok(Some(cluster)) => return self.watch_quorum(cluster).await,
                 Ok(None) => {}
                 Err(error) => {
@@ -197,19 +196,19 @@ impl BootstrapDriver {
         &self,
         decision: Decision,
         failures: &mut round::Failures,
-        events: &mut Events,
+        event: BoxFuture<'_, ()>,
     ) -> Result<Option<ClusterId>, BootstrapError> {
         match decision {
             Decision::Write { ledger, change } => self.record(ledger, change).await?,
             Decision::Initialize(proposal) => self.initialize(&proposal).await?,
             Decision::Ask(questions) => self.ask(questions).await,
             Decision::Propose(draft) if !self.gate().may_propose(&draft.members) => {
-                self.wait(messages::looking_for_backup(), events).await;
+                self.wait(messages::looking_for_backup(), event).await;
             }
             Decision::Propose(draft) => match failures.backoff(&draft) {
                 // The loop keeps running, so that the other servers keep hearing from this one.
                 Some((until, said)) => {
-                    let _woken_or_over = timeout_at(until, self.wait(said, events)).await;
+                    let _woken_or_over = timeout_at(until, self.wait(said, event)).await;
                 }
                 None => self.propose(draft, failures).await?,
             },
@@ -218,7 +217,7 @@ impl BootstrapDriver {
                 let gossip = &self.deps.gossip;
                 let said = conflicts::absence(gossip, cluster);
                 let said = said.unwrap_or_else(|| messages::joining(cluster, &gossip.servers()));
-                self.wait(said, events).await;
+                self.wait(said, event).await;
             }
             Decision::Serve(cluster) => {
                 // Store the cluster id again. It has its own file, and the process may have crashed
@@ -229,7 +228,7 @@ impl BootstrapDriver {
             }
             Decision::Wait(waiting) => {
                 let said = messages::waiting(&waiting, &self.awaited_machines());
-                self.wait(said, events).await;
+                self.wait(said, event).await;
             }
         }
         Ok(None)
@@ -374,13 +373,12 @@ impl BootstrapDriver {
     }
 
     /// Publishes `said`, the reason why the bootstrap cannot proceed, then sleeps until it is worth
-    /// trying again. Returns immediately if an input has changed since `Events::mark` was last
-    /// called.
-    async fn wait(&self, said: Readiness, events: &mut Events) {
+    /// trying again. Returns at once if the `event` has already happened.
+    async fn wait(&self, said: Readiness, event: BoxFuture<'_, ()>) {
         self.publish_status(said);
         tokio::select! {
             () = self.changed.notified() => {}
-            () = events.next() => {}
+            () = event => {}
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
     }
