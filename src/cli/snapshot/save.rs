@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, Seek as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use quorate_api::archive::Archive;
 use quorate_backup::Location;
 use quorate_http::{Client, ClientError};
 use serde_json::Value;
+use tempfile::NamedTempFile;
 
 use super::stored;
 use crate::cli::connect::{AgentOptions, ReadOptions};
@@ -56,19 +56,12 @@ impl Save {
         }
         let path = self.path(&client, given).await;
         let path = path.map_err(Failure::context("Error saving snapshot"))?;
-        let unverified = path.with_added_extension(format!("{}.unverified", std::process::id()));
         let saved = tokio::select! {
-            saved = self.download(&client, &unverified, &path) => saved,
+            saved = self.download(&client, &path) => saved,
             Ok(()) = tokio::signal::ctrl_c() => Err(io::ErrorKind::Interrupted.into()),
         };
-        let index = saved.map_err(|error| {
-            // Ignore errors: the temporary file may not have been created.
-            drop(fs::remove_file(&unverified));
-            Failure::new(format!(
-                "Error saving snapshot: {}: {error}",
-                path.display()
-            ))
-        })?;
+        let failed = format!("Error saving snapshot: {}", path.display());
+        let index = saved.map_err(Failure::context(&failed))?;
         let line = format!("Saved and verified snapshot to index {index}");
         world.out.line(line);
         Ok(())
@@ -141,25 +134,20 @@ impl Save {
         Ok(Archive::unpack(file, |_state| Ok(()))?.meta.index)
     }
 
-    /// Downloads a snapshot to the path `unverified`, verifies the file, and renames it to `path`.
+    /// Downloads a snapshot to a temporary file, verifies that, and renames it to `path`.
     /// Returns the snapshot's raft index.
-    async fn download(&self, client: &Client, unverified: &Path, path: &Path) -> io::Result<u64> {
+    async fn download(&self, client: &Client, path: &Path) -> io::Result<u64> {
         // Refuse a `path` that is not a regular file. Otherwise, the rename below could replace a
         // device such as `/dev/stdout`.
         if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
             return Err(io::Error::other("not a regular file"));
         }
-        // Make the file readable only by its owner, because a snapshot may contain secrets.
-        let mut options = File::options();
-        let mut file = options
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(unverified)?;
-        let index = self.receive(client, &mut file).await?;
-        fs::rename(unverified, path)?;
-        File::open(path.with_file_name("."))?.sync_all()?;
+        // Only its owner may read such a file, and a snapshot may contain secrets.
+        let folder = path.with_file_name(".");
+        let mut file = NamedTempFile::with_suffix_in(".unverified", &folder)?;
+        let index = self.receive(client, file.as_file_mut()).await?;
+        file.persist(path)?;
+        File::open(folder)?.sync_all()?;
         Ok(index)
     }
 
