@@ -194,7 +194,7 @@ impl Workers {
             return Err(error);
         }
         if began.elapsed() >= WAIT_MAX {
-            self.refusals().note(Rule::Memory);
+            self.refusals().note(Rule::Memory, &error);
             return Err(error);
         }
         Box::pin(sleep(MEMORY_POLL)).await;

@@ -8,7 +8,7 @@ pub(crate) mod servers_policy;
 pub(crate) mod stored;
 pub(crate) mod tokens;
 
-pub(crate) use denied_lookup::DeniedLookup;
+pub(crate) use denied_lookup::{DeniedLookup, warn_of_rate};
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

@@ -38,6 +38,7 @@ use quorate_server::serve::backups::successions::show_manual_restore;
 use quorate_services::Services;
 use quorate_state::{Applied, Command, SessionEntry};
 
+use crate::access::warn_of_rate;
 use crate::components::Components;
 use crate::peers::Prober;
 use crate::{catalog, why};
@@ -162,7 +163,7 @@ impl Node for AgentNode {
             if matches!(&outcome, Err(error) if error.kind() == ErrorKind::UnknownToken) {
                 self.components.access.tokens.note_unknown(caller);
             }
-            self.components.denied_lookup.note_rate(caller, &outcome);
+            warn_of_rate(&self.components.why.warnings, caller, &outcome);
             match outcome {
                 Ok(reading) if self.has_missed_token(caller, &reading) => Err(NodeError::of_kind(
                     ErrorKind::Denied,

@@ -11,6 +11,7 @@ use quorate_base::types::Member;
 use quorate_gossip::members::alive_servers;
 use quorate_server::protocol::call;
 
+use crate::access::warn_of_rate;
 use crate::components::Components;
 use crate::join::lookup::wan::server_port;
 use crate::peers::datacenters::Datacenters;
@@ -85,7 +86,7 @@ impl Wan for Components {
         async move {
             let call = call::fail_over(failover);
             let outcome = self.router.ask_for(caller.clone(), call).await;
-            self.denied_lookup.note_rate(&caller, &outcome);
+            warn_of_rate(&self.why.warnings, &caller, &outcome);
             let mut found = outcome?;
             if self.translates() && found.datacenter.as_ref() != Some(&self.config.datacenter) {
                 found.instances.iter_mut().for_each(translate_instance);

@@ -25,8 +25,8 @@ impl Router {
             Payload::Inline(bytes) => Some(Selected::from_wire(&bytes, self.workers.memory())?),
             Payload::Stored { at, id, len } => {
                 let fetched = Box::pin(self.fetch(caller, at, id, len)).await;
-                if matches!(fetched, Err(NodeError::Invalid(_))) {
-                    self.workers.refusals().note(Rule::Memory);
+                if let Err(error @ NodeError::Invalid(_)) = &fetched {
+                    self.workers.refusals().note(Rule::Memory, error);
                 }
                 Some(fetched?)
             }

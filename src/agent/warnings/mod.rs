@@ -60,7 +60,7 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::StateNearlyFull,     |agent| issuer(agent)?.crowding()),
     (Code::ServersDiffer,       |agent| issuer(agent)?.difference_warning()),
     (Code::EnrolmentRefused,    |agent| issuer(agent)?.refusal_warning()),
-    (Code::RequestsRefused,     refused_requests),
+    (Code::RequestsRefused,     |agent| agent.router.workers().refusals().warning()),
 ];
 
 /// Runs until the agent stops.
@@ -112,11 +112,6 @@ async fn evaluate(components: &Components, reader: &Reader) {
         }
         warnings.expire();
     }
-}
-
-fn refused_requests(components: &Components) -> Option<Warning> {
-    let of_api = components.router.workers().refusals().warning();
-    Warning::joined([of_api, components.denied_lookup.rate_warning()])
 }
 
 fn outside_rules(components: &Components) -> Option<Warning> {

@@ -20,11 +20,12 @@ impl Warning {
 
     /// One warning for all findings that share a code.
     pub fn joined(findings: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
-        findings.into_iter().flatten().reduce(|all, next| {
-            Self::new(
-                format!("{}; {}", all.line, next.line),
-                format!("{} {}", all.advice, next.advice),
-            )
+        findings.into_iter().flatten().reduce(|mut all, next| {
+            all.line = format!("{}; {}", all.line, next.line);
+            if !all.advice.contains(&next.advice) {
+                all.advice = format!("{} {}", all.advice, next.advice);
+            }
+            all
         })
     }
 }

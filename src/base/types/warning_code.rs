@@ -113,7 +113,7 @@ codes! {
         StateNearlyFull, "state-nearly-full", While, "The state approaches its [quota](quota.md), or 40,000 of 50,000 possible nodes are enrolled. Delete what you no longer need, or raise the quota.";
         StateFilledBy, "state-filled-by", While, "The named callers or keys fill the state. Stop that program, or limit its rate.";
         ServerLacksMemory, "server-lacks-memory", While, "A server is too small for the [quota](quota.md), or has lowered the default one. Add memory, or set a lower quota.";
-        RequestsRefused, "requests-refused", For(60), "A limit has refused requests, connections or DNS lookups. Stop the program that exceeds it, or raise it; see `quorate operator limits show`.";
+        RequestsRefused, "requests-refused", For(60), "A limit has refused requests, connections or DNS lookups. Stop the program that exceeds the quoted limit, or raise it.";
         RequestsFailing, "requests-failing", For(30), "HTTP requests, DNS lookups or the refresh of cached results have failed with the quoted error for 20 s or more.";
         NodeNameHeld, "node-name-held", While, "The catalog still lists an earlier node under this agent's name. The leader removes that node once its sessions have ended, or its machine is gone.";
         SyncRefused, "sync-refused", While, "The servers refuse a service or check of this agent. Remove the named cause.";

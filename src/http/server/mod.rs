@@ -273,11 +273,8 @@ impl Api {
             let admitted = exceeded.map_or(Ok(None), |it| self.slots.admit(it, &request));
             let (answer, permit) = match admitted {
                 Err(refusal) => {
-                    self.context
-                        .reader
-                        .workers()
-                        .refusals()
-                        .note(Rule::Connections);
+                    let workers = self.context.reader.workers();
+                    workers.refusals().note(Rule::Connections, &refusal);
                     (Either::Left(ready(refusal.into_response())), None)
                 }
                 Ok(permit) => {

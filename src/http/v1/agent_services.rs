@@ -112,7 +112,8 @@ pub(crate) async fn register(context: Context, request: ApiRequest) -> HandlerRe
 pub(super) fn refuse_registration(context: &Context, error: ServicesError) -> Refusal {
     let refusal = Refusal::from(error);
     if refusal.kind == ErrorKind::QuotaExceeded {
-        context.reader.workers().refusals().note(Rule::Memory);
+        let workers = context.reader.workers();
+        workers.refusals().note(Rule::Memory, &refusal);
     }
     refusal
 }

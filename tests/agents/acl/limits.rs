@@ -400,6 +400,7 @@ async fn rates_limit_a_token_a_node_a_client_and_a_server_but_no_renewal() {
         assert!(report["RefusedByAgent"]["rate"].is_u64(), "{report}");
         eventually("a warning", || warning(agent, ROOT, "requests-refused")).await;
     }
+    client.logged("has refused requests: limits.rpc_rate").await;
     renews().await;
     repairs_succeed(&world, [&server, &client], &token).await;
 }

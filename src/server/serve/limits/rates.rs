@@ -153,7 +153,8 @@ impl Limiter {
             series::RATE_LIMIT_EXCEEDED.count();
             if config.mode == RateMode::Enforcing {
                 let why = format!(
-                    "limits.request_limits.{what}_rate of the server allows {per_second} {what}s a second"
+                    "limits.request_limits.{what}_rate of the server allows {per_second} {what}s a second; \
+                     `quorate operator limits show` lists the callers"
                 );
                 return Err(self.refusals.refuse(Rule::Rate, &why));
             }
