@@ -190,12 +190,20 @@ async fn dns(components: &Components) -> Result<Option<Warning>, NodeError> {
         )));
     }
     let joiner = components.joiner.as_ref().filter(|_| is_enrolled);
-    let advice = joiner.and_then(|joiner| joiner.grant_advice("dns = true", "-dns"));
-    Ok(Some(Warning::new(
-        format!("a DNS lookup found nothing because of ACLs: {why}"),
-        advice.as_deref().unwrap_or(
+    let grant = joiner.and_then(|joiner| joiner.grant_advice("dns = true", "-dns"));
+    // A token that the operator has set wins over the grant.
+    let is_set = tokens.now().dns.is_some() && tokens.now().dns != tokens.issued();
+    let advice = match grant.as_deref() {
+        Some(_) if is_set => {
+            "Remove `acl.tokens.dns` from this agent's settings and reload it, so that DNS uses the \
+             node's own token. Or set a better one with `quorate acl set-agent-token dns`."
+        }
+        Some(grant) => grant,
+        None => {
             "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set \
-             it with `quorate acl set-agent-token dns`.",
-        ),
-    )))
+             it with `quorate acl set-agent-token dns`."
+        }
+    };
+    let line = format!("a DNS lookup found nothing because of ACLs: {why}");
+    Ok(Some(Warning::new(line, advice)))
 }

@@ -141,6 +141,27 @@ async fn client_names_the_rate_that_fails_its_dns() {
 }
 
 #[tokio::test]
+async fn client_with_a_stale_dns_token_is_not_advised_to_get_a_grant() {
+    let deployment = Deployment::start().await;
+    let (client, token) = (&deployment.clients[0], deployment.token());
+    let set = format!("/v1/agent/token/dns?token={token}");
+    eventually("the token is set", || async {
+        (client.try_put(&set, r#"{"Token": "stale"}"#).await == Some(200)).then_some(())
+    })
+    .await;
+    let why = eventually("the client warns", || async {
+        crate::agents::serving::dns::ask(client.addr(), "web.service.consul.").await;
+        let (_, why) = client
+            .try_get(&format!("/v1/agent/why?token={token}"))
+            .await?;
+        why.contains("acl.tokens.dns is refused").then_some(why)
+    })
+    .await;
+    assert!(why.contains("Remove `acl.tokens.dns`"), "{why}");
+    assert!(!why.contains("dns = true"), "{why}");
+}
+
+#[tokio::test]
 async fn servers_of_another_datacenter_in_retry_join_are_named() {
     let deployment = Deployment::start().await;
     let secret = deployment.shell.localise(&format!("-secret-file={FILE}"));
