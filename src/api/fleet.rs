@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_base::types::{FleetInterval, ListedWarning, NodeId, NodeName, Reason, WarningCode};
+use quorate_base::types::{
+    FleetInterval, ListedWarning, NodeId, NodeName, Reason, Stage, WarningCode,
+};
 use serde::{Deserialize, Serialize};
 
 /// How often an agent repeats an unchanged report.
@@ -37,15 +39,27 @@ impl NodeReport {
     /// Whether the agent is not ready for a cause that keeps it out of gossip, but may leave it the
     /// server port. The servers have warnings of their own about those that they refuse.
     pub fn is_cut_off(&self) -> bool {
-        const CODES: [&str; 5] = [
-            Reason::PeersUnreachable.code(),
-            Reason::NoServers.code(),
-            WarningCode::NotQuorate.as_str(),
-            WarningCode::AddressGone.as_str(),
-            WarningCode::AddressUnreachable.as_str(),
+        const CAUSES: [WarningCode; 3] = [
+            WarningCode::NotQuorate,
+            WarningCode::AddressGone,
+            WarningCode::AddressUnreachable,
         ];
-        let first = self.warnings.first();
-        first.is_some_and(|reason| CODES.contains(&reason.code.as_str()))
+        let Some(first) = self.warnings.first() else {
+            return false;
+        };
+        match first.code.parse() {
+            Ok(
+                Reason::Credentials
+                | Reason::TlsMismatch
+                | Reason::ClusterConflict
+                | Reason::WrongDatacenter
+                | Reason::NameConflict
+                | Reason::NodeIdConflict,
+            ) => false,
+            Ok(Reason::NoServers) => true,
+            Ok(reason) => matches!(reason.stage(), Stage::Finding | Stage::Refused),
+            Err(_no_reason) => CAUSES.iter().any(|cause| cause.as_str() == first.code),
+        }
     }
 
     /// Cuts the report down to its limits, and to one warning for each known code.
@@ -203,6 +217,32 @@ mod tests {
         assert_eq!(report.warnings[0].code, OTHER_CODE);
         assert_eq!(report.warnings.len(), WARNINGS_MAX - 1);
         assert!(postcard::to_allocvec(&report).unwrap().len() < 10_000);
+    }
+
+    #[test]
+    fn client_is_cut_off_unless_the_servers_know_its_reason_or_have_no_leader() {
+        for (code, is_cut_off) in [
+            ("address-not-allowed", true),
+            ("gossip-key-mismatch", true),
+            ("discovery-gaps", true),
+            ("no-servers", true),
+            ("address-gone", true),
+            ("tls-mismatch", false),
+            ("no-leader", false),
+            ("disk-slow", false),
+        ] {
+            let report = NodeReport {
+                node_id: NodeId::new(1),
+                name: "n1".parse().unwrap(),
+                generation: 1,
+                warnings: vec![ListedWarning {
+                    code: code.to_owned(),
+                    line: String::new(),
+                    advice: String::new(),
+                }],
+            };
+            assert_eq!(report.is_cut_off(), is_cut_off, "{code}");
+        }
     }
 
     #[test]

@@ -351,6 +351,18 @@ async fn client_of_another_datacenter_is_named() {
 }
 
 #[tokio::test]
+#[ignore = "a client reports its reason after 10 s"]
+async fn client_that_gossip_refuses_reports_its_own_reason() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
+    let key = "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
+    let client = world.agent(2, &[key, SOON, &world.list([1])[0]]);
+    client.logged("reason=gossip-key-mismatch").await;
+    let parts = ["gossip does not reach it", "gossip-key-mismatch on n2"];
+    shows(&server, &["-node=n2"], &parts).await;
+}
+
+#[tokio::test]
 async fn long_output_keeps_both_ends_and_is_whole_for_one_node() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
