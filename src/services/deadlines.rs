@@ -45,9 +45,9 @@ impl Table {
         let mut services = BTreeSet::new();
         for (id, row) in &self.checks {
             if is_due(row.deregister_at()) && services.insert(&row.check.service_id) {
-                overdue
-                    .to_deregister
-                    .push((row.check.service_id.clone(), id.clone()));
+                let service = &row.check.service_id;
+                self.removals.add(service, &row.check.output, at.now);
+                overdue.to_deregister.push((service.clone(), id.clone()));
             }
         }
         let times = self.checks.values().flat_map(|row| {

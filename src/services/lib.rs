@@ -20,6 +20,7 @@ mod deadlines;
 mod denied;
 mod difference;
 mod explanation;
+mod failures;
 mod files;
 mod granted;
 mod permission;

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::capacity::{Capacity, check_bytes};
 use super::counting::Counter;
+use super::failures::{Flaps, Removals};
 
 /// Settings for all checks of an agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,6 +119,7 @@ pub(super) struct CheckRow {
     /// changes but the status does not, the write is delayed until this time to reduce load.
     pub(super) output_due: Option<Instant>,
     pub(super) critical_since: Option<Instant>,
+    pub(super) flaps: Option<Flaps>,
     /// What it counts as in [`Table::capacity`].
     pub(super) bytes: usize,
 }
@@ -136,6 +138,7 @@ pub(super) struct Table {
     pub(super) has_stale_aliases: bool,
     /// The ids of the services that the configuration files define.
     pub(super) loaded_services: BTreeSet<String>,
+    pub(super) removals: Removals,
     /// The ids of the services that still have to be removed from the catalog.
     pub(super) gone_services: BTreeSet<String>,
     /// The checks that still have to be removed from the catalog. Maps each check id to its
@@ -185,6 +188,7 @@ impl Table {
             checks_by_service: BTreeMap::new(),
             has_stale_aliases: false,
             loaded_services: BTreeSet::new(),
+            removals: Removals::default(),
             gone_services: BTreeSet::new(),
             gone_checks: BTreeMap::new(),
             refused_removals: Vec::new(),
@@ -265,6 +269,7 @@ impl Table {
             .as_ref()
             .is_none_or(|old| *old.check != check || old.caller != caller);
         let critical_since = old.as_ref().and_then(|old| old.critical_since);
+        let flaps = old.as_ref().and_then(|old| old.flaps.clone());
         let same = old.filter(|old| old.definition.as_deref() == definition.as_ref());
         let run = same.map(|old| (old.run, old.counter, old.is_restored));
         let limits = definition.as_ref().map_or_default(|it| it.limits);
@@ -296,6 +301,7 @@ impl Table {
             expires,
             output_due: None,
             critical_since,
+            flaps,
         };
         self.capacity.taken += row.bytes;
         self.take_check(&row.check.id);
@@ -396,6 +402,9 @@ impl Table {
         };
         let deregister_at = row.deregister_at();
         let is_new_status = row.check.status != status;
+        if is_new_status && status == Health::Critical {
+            row.flaps = Some(Flaps::after(row.flaps.take(), output, at.now));
+        }
         if !is_new_status && row.check.output == output {
             self.wake_at(deregister_at);
             return false;

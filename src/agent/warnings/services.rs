@@ -1,4 +1,4 @@
-//! Notes about this agent's services that pass their checks, but that other machines may not reach.
+//! Notes about this agent's services that other machines may not reach, although no check shows it.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -17,10 +17,18 @@ pub(super) async fn watch(components: &Components) {
             on_loopback(components),
             with_dots(components),
             removed(components),
+            removed_as_critical(components),
+            flapping(components),
             not_listening(components).await,
         ];
         components.warn(WarningCode::ServiceUnreachable, Warning::joined(findings));
     }
+}
+
+/// A note about `ids`, unless there are none.
+fn note(what: &str, ids: impl IntoIterator<Item = String>, advice: &str) -> Option<Warning> {
+    let ids = short_list(ids);
+    (!ids.is_empty()).then(|| Warning::new(format!("{what}: {ids}"), advice))
 }
 
 fn on_loopback(components: &Components) -> Option<Warning> {
@@ -28,44 +36,55 @@ fn on_loopback(components: &Components) -> Option<Warning> {
     if gossip.own().gossip_addr.ip().is_loopback() || gossip.roster().alive() < 2 {
         return None;
     }
-    let ids = services_with(components, |service| {
+    let mut services = components.services.services();
+    services.retain(|_, service| {
         service
             .address
             .parse()
             .is_ok_and(|ip: IpAddr| ip.is_loopback())
-    })?;
-    Some(Warning::new(
-        format!("other machines are given a loopback address for these services: {ids}"),
+    });
+    note(
+        "other machines are given a loopback address for these services",
+        services.into_keys(),
         "If other machines should use them, let them listen at the node's address, and remove \
          `address` from their definitions.",
-    ))
+    )
 }
 
 fn with_dots(components: &Components) -> Option<Warning> {
     components.config.dns.port?;
-    let ids = services_with(components, |service| service.name.contains('.'))?;
-    Some(Warning::new(
-        format!("DNS cannot find these services, because their names have a dot: {ids}"),
-        "If they should resolve, replace the dots with hyphens. DNS takes the part before a dot for a tag.",
-    ))
-}
-
-/// The ids of this agent's services that have a mistake; `None` if there are none.
-fn services_with(components: &Components, mistake: fn(&Service) -> bool) -> Option<String> {
     let mut services = components.services.services();
-    services.retain(|_, service| mistake(service));
-    (!services.is_empty()).then(|| short_list(services.keys()))
+    services.retain(|_, service| service.name.contains('.'));
+    note(
+        "DNS cannot find these services, because their names have a dot",
+        services.into_keys(),
+        "If they should resolve, replace the dots with hyphens. DNS takes the part before a dot for a tag.",
+    )
 }
 
 fn removed(components: &Components) -> Option<Warning> {
-    let ids = short_list(components.services.removed_since_loaded());
-    (!ids.is_empty()).then(|| {
-        Warning::new(
-            format!("these services of the configuration files were deregistered: {ids}"),
-            "A reload registers them again. If deregister_critical_service_after has removed \
-             them, take that setting out of their checks.",
-        )
-    })
+    note(
+        "these services of the configuration files were deregistered",
+        components.services.removed_since_loaded(),
+        "A reload registers them again.",
+    )
+}
+
+fn removed_as_critical(components: &Components) -> Option<Warning> {
+    note(
+        "deregister_critical_service_after has removed these services",
+        components.services.removed_as_critical(),
+        "If they still run, correct their checks, and register them again.",
+    )
+}
+
+fn flapping(components: &Components) -> Option<Warning> {
+    note(
+        "these checks keep failing and recovering",
+        components.services.flapping(),
+        "Each failure takes a service out of DNS. If the service is healthy, raise the check's \
+         `timeout`, or its `ttl` to twice the time between two updates.",
+    )
 }
 
 /// Compares the services whose checks probe another address with the machine's sockets. It does not
@@ -84,22 +103,16 @@ async fn not_listening(components: &Components) -> Option<Warning> {
     suspects.first()?;
     let sockets = run_blocking(listening_sockets).await?.ok()?;
     suspects.retain(|(service, _)| !is_served(service, node, &own, &sockets));
-    let ids = short_list(suspects.iter().map(|(service, checked)| {
-        format!(
-            "{} (port {}, checked at {checked})",
-            service.id, service.port
-        )
-    }));
-    (!ids.is_empty()).then(|| {
-        Warning::new(
-            format!(
-                "these services pass a check, but nothing on this machine listens at their address \
-                 and port: {ids}"
-            ),
-            "Unless NAT leads there, correct their `address`, `port` or check, or let them listen \
-             on more than loopback.",
-        )
-    })
+    let ids = suspects.iter().map(|(service, checked)| {
+        let (id, port) = (&service.id, service.port);
+        format!("{id} (port {port}, checked at {checked})")
+    });
+    note(
+        "these services pass a check, but nothing on this machine listens at their address and port",
+        ids,
+        "Unless NAT leads there, correct their `address`, `port` or check, or let them listen on \
+         more than loopback.",
+    )
 }
 
 /// Whether a check probes loopback, or another machine although its service is on this one.

@@ -166,7 +166,7 @@ codes! {
         CatalogNotWritable, "catalog-not-writable", While, "The servers refuse this agent's tokens, so its services leave DNS after a minute. Give it valid tokens.";
     }
     "Notes" {
-        ServiceUnreachable, "service-unreachable", Note, "Others may not reach a service: it has a loopback address or a dot in its name, was deregistered, or passes its check without listening at its address and port.";
+        ServiceUnreachable, "service-unreachable", Note, "Others may not reach a service: it has a loopback address, a dot in its name or a flapping check, or does not listen at its address and port. Or it was deregistered, which shows for an hour if it stayed critical.";
         RiskySetup, "risky-setup", Note, "The anonymous token may write, a server's data is on tmpfs, or more servers vote than `bootstrap_expect`.";
     }
 }

@@ -210,6 +210,40 @@ async fn long_critical_service_is_deregistered() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn service_that_was_removed_as_critical_is_named_until_it_returns_or_for_an_hour() {
+    let world = World::new().await;
+    let mut body = with_ttl("web");
+    body["Check"]["TTL"] = json!("1h");
+    body["Check"]["DeregisterCriticalServiceAfter"] = json!("1m");
+    for _ in 0..2 {
+        world.register(body.clone()).await;
+        world
+            .update_ttl("service:web", Health::Critical, "404")
+            .await;
+        assert!(world.services.removed_as_critical().is_empty());
+        sleep(Duration::from_mins(2)).await;
+        assert_eq!(world.services.removed_as_critical(), ["web (404)"]);
+    }
+    sleep(Duration::from_hours(1)).await;
+    assert!(world.services.removed_as_critical().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn check_flaps_from_its_third_failure_until_they_pause() {
+    let world = World::new().await;
+    world.register(with_ttl("web")).await;
+    for _ in 0..2 {
+        for _ in 0..3 {
+            assert!(world.services.flapping().is_empty());
+            world.update_ttl("service:web", Health::Passing, "").await;
+            sleep(Duration::from_secs(40)).await;
+        }
+        assert_eq!(world.services.flapping(), ["service:web (TTL expired)"]);
+        sleep(Duration::from_mins(2)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn output_update_is_deferred_while_status_is_unchanged() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;

@@ -405,6 +405,20 @@ async fn healthy_service_that_others_cannot_use_is_noted() {
 }
 
 #[tokio::test]
+async fn check_that_flaps_is_noted_while_it_passes() {
+    let world = World::new();
+    let check = r#"-hcl=check { id = "beat" name = "beat" ttl = "1h" status = "passing" }"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", check]);
+    ready(&server).await;
+    for _ in 0..3 {
+        server.put("/v1/agent/check/fail/beat?note=late", "").await;
+        server.put("/v1/agent/check/pass/beat", "").await;
+    }
+    let parts = ["keep failing and recovering: beat (late)", "0 critical"];
+    shows(&server, &[], &parts).await;
+}
+
+#[tokio::test]
 async fn reload_runs_a_watch_again_whose_handler_was_repaired() {
     let world = World::new();
     let (script, runs) = (world.write("handler", "exit 1"), world.path("runs"));
