@@ -154,7 +154,7 @@ impl Fault {
             // See `node::NOT_READY`.
             Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)
             | Error::AlertReceived(AlertDescription::AccessDenied) => Self::NotReady,
-            Error::InvalidCertificate(why) => Self::Theirs(certificate(why)),
+            Error::InvalidCertificate(why) => Self::Theirs(Rejection::of(why)),
             Error::NoCertificatesPresented => Self::Theirs(Rejection::Other(
                 "none was presented; set cert_file and key_file in the other agent's tls block"
                     .to_owned(),
@@ -192,38 +192,48 @@ fn of_alert(alert: AlertDescription) -> Fault {
     Fault::Ours(Rejection::Other(message.to_owned()))
 }
 
-fn certificate(why: &CertificateError) -> Rejection {
-    Rejection::Other(match why {
-        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            // The CA may come from a secret file, a join token or a setting, so the advice names it.
-            "it is not signed by a CA that this agent trusts".to_owned()
-        }
-        // The server's chain reaches the trusted CA only through one that may sign no other CA.
-        CertificateError::Other(OtherError(why))
-            if why.downcast_ref() == Some(&webpki::Error::PathLenConstraintViolated) =>
-        {
-            "the server shows no valid chain from its CA to the one that this agent trusts"
-                .to_owned()
-        }
-        CertificateError::NotValidForName => "it is for another name".to_owned(),
-        CertificateError::NotValidForNameContext {
-            expected,
-            presented,
-        } => format!(
-            "it must be valid for {}, but is for {}",
-            expected.to_str(),
-            names(presented)
-        ),
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            return Rejection::Expired;
-        }
-        CertificateError::NotValidYetContext { .. } => return Rejection::NotYetValid,
-        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "it was issued for another purpose: a client certificate cannot be used by a server"
-                .to_owned()
-        }
-        other => other.to_string(),
-    })
+impl Rejection {
+    /// Puts the error of a verification into plain words.
+    pub fn of(why: &CertificateError) -> Self {
+        Self::Other(match why {
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                // The CA may come from a secret file, a join token or a setting, so the advice names it.
+                "it is not signed by a CA that this agent trusts".to_owned()
+            }
+            // The server's chain reaches the trusted CA only through one that may sign no other CA.
+            CertificateError::Other(OtherError(why))
+                if why.downcast_ref() == Some(&webpki::Error::PathLenConstraintViolated) =>
+            {
+                "the server shows no valid chain from its CA to the one that this agent trusts"
+                    .to_owned()
+            }
+            CertificateError::Other(OtherError(why))
+                if why.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity) =>
+            {
+                "it is marked as a CA, as many self-signed ones are; use one that a CA has issued"
+                    .to_owned()
+            }
+            CertificateError::Other(OtherError(why)) => format!("it is invalid ({why})"),
+            CertificateError::NotValidForName => "it is for another name".to_owned(),
+            CertificateError::NotValidForNameContext {
+                expected,
+                presented,
+            } => format!(
+                "it must be valid for {}, but is for {}",
+                expected.to_str(),
+                names(presented)
+            ),
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+                return Self::Expired;
+            }
+            CertificateError::NotValidYetContext { .. } => return Self::NotYetValid,
+            CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+                "it was issued for another purpose: a client certificate cannot be used by a server"
+                    .to_owned()
+            }
+            other => other.to_string(),
+        })
+    }
 }
 
 /// Formats a certificate's names for an error message. Shows only the first few, because an

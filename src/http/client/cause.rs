@@ -5,7 +5,7 @@ use std::error::Error;
 use std::io;
 use std::path::Path;
 
-use quorate_base::tls::TlsError;
+use quorate_base::tls::{Rejection, TlsError};
 use rustls::{AlertDescription, CertificateError};
 
 use super::url::host_and_port;
@@ -140,7 +140,7 @@ fn of_tls(error: &rustls::Error) -> String {
         ) => format!(
             "x509: {why}; set a matching name with -tls-server-name or CONSUL_TLS_SERVER_NAME"
         ),
-        E::InvalidCertificate(why) => format!("x509: {why}"),
+        E::InvalidCertificate(why) => format!("x509: certificate rejected: {}", Rejection::of(why)),
         E::InvalidMessage(_) => {
             "http: server gave HTTP response to HTTPS client; use an http:// address".to_owned()
         }

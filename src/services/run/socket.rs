@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use quorate_base::definition::ProbeTls;
+use quorate_base::tls::Rejection;
 use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
-use rustls::Error::{AlertReceived, InvalidMessage};
+use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
 use rustls::InvalidMessage::InvalidContentType;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
@@ -64,6 +65,9 @@ pub(super) fn describe_error(error: &io::Error) -> String {
     if let Some(inner) = error.get_ref() {
         if let Some(inner) = inner.downcast_ref() {
             return describe_error(inner);
+        }
+        if let Some(InvalidCertificate(why)) = inner.downcast_ref() {
+            return format!("the certificate was rejected: {}", Rejection::of(why));
         }
         if inner.downcast_ref() == Some(&InvalidMessage(InvalidContentType)) {
             return "the server answers without TLS".to_owned();

@@ -53,3 +53,29 @@ async fn refused_handshake_names_the_supported_ciphers() {
         assert!(outcome.output.contains("AES-GCM"), "{outcome:?}");
     }
 }
+
+#[tokio::test]
+async fn self_signed_certificate_is_rejected_in_plain_words() {
+    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let key = quorate_base::tls::new_key().unwrap();
+    let cert = params.self_signed(&key).unwrap().der().clone();
+    let ring = Arc::new(quorate_base::tls::ring());
+    let config = rustls::ServerConfig::builder_with_provider(ring)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![cert], PrivateKeyDer::Pkcs8(key.serialize_der().into()))
+        .unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let http = HttpProbe {
+        url: format!("https://{}", listener.local_addr().unwrap()),
+        ..HttpProbe::default()
+    };
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    let server = async { acceptor.accept(listener.accept().await.unwrap().0).await };
+    let tls = Connector::default();
+    let (_, outcome) = tokio::join!(server, run_http(&http, &tls, LIMIT, 1_000));
+    let words = "the certificate was rejected: it is marked as a CA";
+    assert!(outcome.output.contains(words), "{outcome:?}");
+}
