@@ -6,6 +6,7 @@ use quorate_api::backups::{Destination, Report};
 use quorate_api::fleet::FleetOverview;
 use quorate_base::types::{ErrorKind, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use quorate_http::{AutopilotStateJson, Client, ClientError, Seen, WhyJson};
+use quorate_state::SERF_HEALTH;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -26,6 +27,10 @@ const OUTPUT_END: usize = 120;
 /// How long the servers may take while the agent is not ready. Without a leader they would hold a
 /// request for seconds, and this command is needed most then.
 const PATIENCE: Duration = Duration::from_millis(400);
+
+/// An agent that cannot start sends no report, so only its machine has the cause.
+const NOT_LIVE_ADVICE: &str = "On the machine of an agent that is not live, `systemctl status quorate` \
+    shows why it has stopped. If it runs, `quorate status` there shows why gossip does not reach it.";
 
 /// Show the leader, how many servers may fail, failing checks and all agents' warnings
 ///
@@ -371,6 +376,9 @@ fn failing_checks(critical: &[Check], warning: &[Check], shows_whole: bool) -> V
     match failing.count() {
         0 => {}
         more => rows.push(("", format!("and {more} more; the web page lists them all"))),
+    }
+    if critical.iter().any(|check| check.id == SERF_HEALTH) {
+        rows.extend(to_do(NOT_LIVE_ADVICE));
     }
     rows
 }

@@ -305,6 +305,21 @@ async fn failing_checks_name_their_service_and_the_reason_for_maintenance() {
 }
 
 #[tokio::test]
+#[ignore = "waits until gossip finds a client failed"]
+async fn client_that_is_not_live_gets_advice() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
+    let mut client = world.agent(2, &[&world.list([1]).concat()]);
+    ready(&client).await;
+    client.kill().await;
+    let parts = [
+        "critical on n2",
+        "To do: On the machine of an agent that is not live",
+    ];
+    shows(&server, &[], &parts).await;
+}
+
+#[tokio::test]
 async fn name_with_a_dot_and_watch_without_a_token_are_reported() {
     let world = World::new();
     let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
