@@ -1,7 +1,6 @@
 //! The rows of `status` about all agents: their versions, and their warnings by cause.
 
 use quorate_api::fleet::{Fleet, LEFT_SHOWN_FOR, NodeCount, WarningGroup};
-use quorate_base::types::ListedWarning;
 use quorate_base::types::short_list;
 
 /// A label, and the text beside it.
@@ -35,8 +34,9 @@ pub(super) fn left_row(left: &NodeCount) -> Option<Row> {
     (left.count > 0).then(|| ("Left", format!("{who}, within the last {minutes} minutes")))
 }
 
-/// The codes and messages in `shown` are on the screen already, and are not repeated.
-pub(super) fn problem_rows(fleet: &Fleet, shown: &[(String, String)]) -> Vec<Row> {
+/// The warnings of the agent `own` with the codes in `shown` are on the screen already. Its last report
+/// may have an older text, so texts are not compared.
+pub(super) fn problem_rows(fleet: &Fleet, own: &str, shown: &[&str]) -> Vec<Row> {
     let mut rows = Vec::new();
     if fleet.unknown.count > 0 {
         let who = names(fleet.unknown.count, &fleet.unknown.nodes);
@@ -45,11 +45,7 @@ pub(super) fn problem_rows(fleet: &Fleet, shown: &[(String, String)]) -> Vec<Row
     }
     for group in &fleet.warnings {
         let heading = heading(group);
-        if group.message == ListedWarning::HIDDEN
-            || !shown
-                .iter()
-                .any(|(code, message)| *code == group.code && *message == group.message)
-        {
+        if author(group) != own || !shown.contains(&group.code.as_str()) {
             rows.push(("Warning", heading));
             rows.extend(quote(group));
         } else if group.count > 1 {
@@ -72,26 +68,24 @@ fn heading(group: &WarningGroup) -> String {
     format!("{} on {}", group.code, names(group.count, &group.nodes))
 }
 
+/// The agent whose texts a group has.
+fn author(group: &WarningGroup) -> &str {
+    group.nodes.first().map_or("", String::as_str)
+}
+
 /// Any node can write these texts, so each row names its author.
 fn quote(group: &WarningGroup) -> Vec<Row> {
-    let author = group.nodes.first().map_or("", String::as_str);
-    let mut rows = vec![(
-        "",
-        format!("{author} says: {}", single_spaced(&group.message)),
-    )];
+    let author = author(group);
+    let mut lines = vec![format!("{author} says: {}", group.message)];
     if !group.hint.is_empty() {
-        rows.push((
-            "",
-            format!("{author} advises: {}", single_spaced(&group.hint)),
-        ));
+        lines.push(format!("{author} advises: {}", group.hint));
     }
     if let Some(other) = group.nodes.get(1) {
-        rows.push((
-            "",
-            format!("The others may differ; see `quorate status -node={other}`."),
+        lines.push(format!(
+            "The others may differ; see `quorate status -node={other}`."
         ));
     }
-    rows
+    lines.iter().map(|line| ("", single_spaced(line))).collect()
 }
 
 /// With padding, a text that wraps could look like a row of its own.
@@ -105,5 +99,24 @@ fn names(count: usize, first: &[String]) -> String {
         1 => named,
         _ if count == first.len() => format!("{count} agents: {named}"),
         _ => format!("{count} agents, such as {named}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_base::types::{ListedWarning, Warning, WarningCode};
+
+    use super::*;
+
+    #[test]
+    fn only_the_answering_agents_own_warning_is_not_repeated() {
+        let warning = ListedWarning::new(WarningCode::DiskSlow, Warning::new("older text", ""));
+        let mut fleet = Fleet::default();
+        fleet.add("s1", "0.9.0", Some(&[warning]));
+        assert_eq!(problem_rows(&fleet, "s1", &["disk-slow"]), []);
+        for (own, shown) in [("s2", "disk-slow"), ("s1", "udp-blocked")] {
+            let rows = problem_rows(&fleet, own, &[shown]);
+            assert_eq!(rows[1].1, "s1 says: older text");
+        }
     }
 }

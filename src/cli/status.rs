@@ -183,7 +183,7 @@ impl Cluster {
             Ok(fleet) => (&fleet.running, &fleet.notes),
             Err(error) => return vec![("Node", format!("unknown: {error}"))],
         };
-        let problems = fleet::problem_rows(fleet, &[]);
+        let problems = fleet::problem_rows(fleet, node, &[]);
         let Some(version) = fleet.versions.keys().next() else {
             if !problems.is_empty() {
                 let verdict = format!("{node} runs, but gossip does not reach it");
@@ -229,13 +229,13 @@ impl Cluster {
         }
         let shown: Vec<_> = agent
             .other_findings()
-            .map(|own| (own.code.clone(), own.line.clone()))
+            .map(|own| own.code.as_str())
             .collect();
         match &self.fleet {
             Ok(fleet) => {
                 rows.extend(fleet::version_rows(&fleet.running));
                 rows.extend(fleet::left_row(&fleet.left));
-                rows.extend(fleet::problem_rows(&fleet.running, &shown));
+                rows.extend(fleet::problem_rows(&fleet.running, &agent.node, &shown));
                 rows.extend(fleet::note_rows(&fleet.notes));
             }
             Err(error) => rows.push(("Agents", format!("unknown, as are their warnings: {error}"))),

@@ -423,6 +423,7 @@ impl Node for AgentNode {
         let bootstrap = self.components.bootstrap();
         Report {
             founding: bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone()),
+            node: self.components.config.node_name.to_string(),
             open_api: self.components.open_api(),
             protection: self.components.protection(),
             unregistered: self.components.services.unregistered(),

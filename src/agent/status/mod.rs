@@ -142,6 +142,7 @@ impl Why {
             findings: self.findings(),
             warnings: self.warnings.now(),
             founding: None,
+            node: String::new(),
             open_api: Vec::new(),
             protection: String::new(),
             unregistered: Vec::new(),

@@ -11,6 +11,8 @@ use super::{BootstrapProgress, Finding, Readiness, Source};
 /// Explains why the agent is or is not ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
+    /// The agent's node name.
+    pub node: String,
     /// The reason code and its message.
     pub said: Readiness,
     /// How long the agent has been reporting the current reason code. The time keeps running if

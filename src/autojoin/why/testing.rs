@@ -65,6 +65,7 @@ pub fn waiting() -> Report {
             Warning::new("no UDP packet arrives", "Open the port."),
         )]
         .into(),
+        node: "s1".to_owned(),
         open_api: Vec::new(),
         protection: String::new(),
         unregistered: Vec::new(),

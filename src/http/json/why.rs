@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct WhyJson {
+    /// The agent's node name.
+    #[serde(default)]
+    pub node: String,
     /// The reason code: a short identifier for why the agent is or is not ready.
     pub code: String,
     /// One line that explains why the agent is or is not ready, with specific names and counts.
@@ -218,6 +221,7 @@ impl WhyJson {
             }
         }
         Self {
+            node: report.node,
             code: reason.code().to_owned(),
             line: report.said.line,
             meaning: reason.prose().to_owned(),
@@ -249,6 +253,7 @@ impl WhyJson {
         const LINE: &str = ListedWarning::HIDDEN;
         const ADVICE: &str = "To see the cause and its remedy, use a token with agent:read. \
             On the agent's machine, `sudo quorate status` needs no token and no servers.";
+        self.node.clear();
         self.line.clear();
         self.missing.clear();
         self.sources.clear();

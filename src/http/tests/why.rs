@@ -56,6 +56,7 @@ async fn why_includes_missing_servers_time_and_sources() {
             "Cluster": null,
         },
         "Cause": "",
+        "Node": "s1",
         "OpenAPI": [],
         "Protection": "",
         "Findings": [{
