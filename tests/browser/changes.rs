@@ -146,6 +146,7 @@ async fn lost_answer_leaves_the_outcome_unknown_until_the_next_try() {
     for (button, value) in [("Create", "one"), ("Save", "two")] {
         tab.enter("textarea", value).await;
         tab.click(button).await;
+        tab.shows("Sent; the agent has not answered yet.").await;
         release(&tab, "lose").await;
         result_is(&tab, "warn", "It is not known whether it was saved").await;
         if button == "Save" {

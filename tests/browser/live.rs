@@ -161,6 +161,9 @@ async fn killed_agent_is_shown_and_page_reconnects() {
     );
     tab.shows("May be out of date: the agent is not responding")
         .await;
+    tab.click("Keys").await;
+    tab.shows("Unknown: the agent is not responding.").await;
+    tab.run("history.back()").await;
     agent.restart();
     tab.until(
         "!document.body.classList.contains('lost') && document.querySelector('.verdict.good')",

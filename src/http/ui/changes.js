@@ -77,5 +77,8 @@ function resultWords({ outcome, text, subject, verb }) {
 const resultLines = () => results.map((result, at) =>
   h("p", { key: `result ${at}`, class: `result ${OUTCOME_KINDS[result.outcome]}`, role: result.outcome === "done" ? "status" : "alert" }, resultWords(result)));
 
-const failureLine = ({ failure }) => failure
-  && h("p", { key: "failure", id: "refusal", class: `result ${OUTCOME_KINDS[failure.outcome]}`, role: "alert" }, resultWords(failure));
+/** What became of a form's change, unless it was done. */
+function failureLine({ failure, isBusy }) {
+  if (isBusy) return h("p", { key: "pending", class: "faint", role: "status" }, "Sent; the agent has not answered yet.");
+  return failure && h("p", { key: "failure", id: "refusal", class: `result ${OUTCOME_KINDS[failure.outcome]}`, role: "alert" }, resultWords(failure));
+}

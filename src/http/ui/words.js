@@ -76,10 +76,10 @@ function trouble(...answers) {
   const failed = answers.find((answer) => answer.error);
   if (failed) {
     return h("p", { key: "trouble", class: "trouble" }, state("warn", failed.isDenied ? "Not allowed" : "Unavailable"), ": ", failed.error,
-      failed.value !== undefined && " The last known data is shown.");
+      failed.value !== undefined && [h("br", {}), "The last known data is shown."]);
   }
   const waits = answers.find((answer) => answer.value === undefined);
-  if (waits) return h("p", { key: "trouble", class: "faint" }, "Waiting for the answer.");
+  if (waits) return h("p", { key: "trouble", class: "faint" }, lost ? "Unknown: the agent is not responding." : "Waiting for the answer.");
   return [
     lost > 0 && h("p", { key: "lost", class: "trouble" }, state("warn", "May be out of date"), ": the agent is not responding."),
     why.value && !isLed() && answers.some((answer) => answer.isState)
