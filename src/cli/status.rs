@@ -118,10 +118,8 @@ fn agent_rows(report: &WhyJson) -> Vec<Row> {
     }
     if !report.open_api.is_empty() {
         let addresses = report.open_api.join(", ");
-        rows.push((
-            "Access",
-            format!("open: whoever reaches {addresses} can read and write without a token"),
-        ));
+        let text = format!("open: whoever reaches {addresses} can read and write without a token");
+        rows.push(("Access", text));
     }
     rows
 }
@@ -184,32 +182,16 @@ impl Cluster {
             Err(error) => return vec![("Node", format!("unknown: {error}"))],
         };
         let problems = fleet::problem_rows(fleet, node, &[]);
-        let Some(version) = fleet.versions.keys().next() else {
-            if !problems.is_empty() {
-                let verdict = format!("{node} runs, but gossip does not reach it");
-                return [vec![("Node", verdict)], problems].concat();
+        let verdict = match (fleet.versions.keys().next(), problems.is_empty()) {
+            (Some(version), true) => format!("{node} runs {version}, and reports no warning"),
+            (Some(version), false) => format!("{node} runs {version}"),
+            (None, false) => format!("{node} runs, but gossip does not reach it"),
+            (None, true) if fleet.filtered => {
+                format!("unknown: no running agent that this token may read is named {node}")
             }
-            let hidden = if fleet.filtered {
-                " that this token may read"
-            } else {
-                ""
-            };
-            return vec![(
-                "Node",
-                format!("unknown: no running agent{hidden} is named {node}"),
-            )];
+            (None, true) => format!("unknown: no running agent is named {node}"),
         };
-        let verdict = if problems.is_empty() {
-            ", and reports no warning"
-        } else {
-            ""
-        };
-        [
-            vec![("Node", format!("{node} runs {version}{verdict}"))],
-            problems,
-            fleet::note_rows(notes),
-        ]
-        .concat()
+        [vec![("Node", verdict)], problems, fleet::note_rows(notes)].concat()
     }
 
     /// The servers, the backups and the warnings of all agents.
@@ -217,10 +199,8 @@ impl Cluster {
         let mut rows = match &self.state {
             Ok(state) => servers(state),
             Err(error) => {
-                return vec![(
-                    "Servers",
-                    format!("unknown, as are their backups and warnings: {error}"),
-                )];
+                let text = format!("unknown, as are their backups and warnings: {error}");
+                return vec![("Servers", text)];
             }
         };
         match &self.backups {

@@ -26,13 +26,8 @@ pub(super) fn few(components: &Components) -> Option<Warning> {
 /// Autopilot's `redundancy_zone_tag`, if it is set.
 fn zone_tag(raft: &Raft) -> Option<String> {
     let state = raft.shared_state();
-    let tag = state
-        .autopilot()
-        .entry()?
-        .config
-        .redundancy_zone_tag
-        .clone();
-    (!tag.is_empty()).then_some(tag)
+    let tag = &state.autopilot().entry()?.config.redundancy_zone_tag;
+    (!tag.is_empty()).then(|| tag.clone())
 }
 
 pub(super) fn without_zone(components: &Components) -> Option<Warning> {

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_autojoin::why::{Facts, ProbedServer, Readiness, Voter};
-use quorate_base::types::{Member, MemberStatus, NodeId};
+use quorate_autojoin::why::{Facts, ProbedServer, Readiness, Refused, Source, Voter};
+use quorate_base::types::{Member, MemberStatus, NodeId, Reason};
 use quorate_gossip::members::{alive_servers, other_servers};
 use quorate_raft::{Raft, Status};
 use tokio::time::Instant;
@@ -22,9 +22,8 @@ const KEY_MISMATCH_TTL: Duration = Duration::from_secs(40);
 
 /// Collects the facts that determine whether the agent is ready. It remembers some earlier values,
 /// such as error counts, to detect when they change.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Gatherer {
-    own: NodeId,
     /// This server counts as caught up once it has applied this log index. The value is the commit
     /// index from when the server first saw the current leader.
     catch_up_index: Option<u64>,
@@ -33,26 +32,18 @@ pub(super) struct Gatherer {
 }
 
 impl Gatherer {
-    pub(super) fn new(components: &Components) -> Self {
-        Self {
-            own: components.gossip.own().node_id,
-            catch_up_index: None,
-            key_mismatches: 0,
-            key_mismatch_at: None,
-        }
-    }
-
     pub(super) fn facts(&mut self, components: &Components) -> Facts {
-        let roster = components.gossip.roster();
+        let (own, roster) = (components.gossip.own(), components.gossip.roster());
         let members = Arc::clone(roster.servers());
-        let is_alone = roster.is_alone(self.own);
+        let is_alone = roster.is_alone(own.node_id);
         let status = components.raft().map(Raft::status);
         let is_led = status
             .as_ref()
             .is_some_and(|status| status.leader.is_some());
-        let servers = self.servers(&members);
+        let servers: Vec<_> = other_servers(&members, own.node_id)
+            .map(|member| member.says.name.to_string())
+            .collect();
         let is_registered = *components.registered.borrow();
-        let own = components.gossip.own();
         let troubles = components.tls.troubles(Duration::MAX);
         let mut facts = Facts {
             name: own.name.to_string(),
@@ -87,7 +78,7 @@ impl Gatherer {
             gone: gone(&members),
             told: components.peers.reason().borrow().clone(),
             sources: sources(components),
-            server_ports: self.server_ports(components, &members),
+            server_ports: server_ports(components, &members, own.node_id),
             reported: components.why.reported.borrow().clone(),
             has_secret_file: components.tls.secret().is_some(),
             has_wrong_dates: troubles
@@ -149,25 +140,20 @@ impl Gatherer {
         self.key_mismatch_at
             .is_some_and(|at| at.elapsed() < KEY_MISMATCH_TTL)
     }
+}
 
-    fn servers(&self, members: &[Member]) -> Vec<String> {
-        let servers = other_servers(members, self.own);
-        servers.map(|member| member.says.name.to_string()).collect()
-    }
-
-    fn server_ports(
-        &self,
-        components: &Components,
-        members: &[Member],
-    ) -> BTreeMap<String, ProbedServer> {
-        let ports = other_servers(members, self.own).filter_map(|member| {
-            let (role, peers) = (member.says.server()?, &components.peers);
-            let error = peers.table(|table, _| table.failure(role.raft_id));
-            let addr = role.rpc_addr;
-            Some((member.says.name.to_string(), ProbedServer { addr, error }))
-        });
-        ports.collect()
-    }
+fn server_ports(
+    components: &Components,
+    members: &[Member],
+    own: NodeId,
+) -> BTreeMap<String, ProbedServer> {
+    let ports = other_servers(members, own).filter_map(|member| {
+        let (role, peers) = (member.says.server()?, &components.peers);
+        let error = peers.table(|table, _| table.failure(role.raft_id));
+        let addr = role.rpc_addr;
+        Some((member.says.name.to_string(), ProbedServer { addr, error }))
+    });
+    ports.collect()
 }
 
 /// The join addresses of other programs. An agent that was stopping looks the same, so members are
@@ -183,16 +169,11 @@ fn foreign(components: &Components) -> Vec<SocketAddr> {
 /// Detects that the cluster has a leader which cannot connect to this server. Returns a status
 /// message for the operator in that case, and `None` otherwise.
 fn cut_off(components: &Components) -> Option<Readiness> {
-    let leaders = components
-        .peers
-        .table(|table, now| table.unheard_leaders(now));
-    if leaders.is_empty() {
-        return None;
-    }
-    Some(port_unreached(
-        components.gossip.own().server()?.rpc_addr,
-        &leaders,
-    ))
+    let peers = &components.peers;
+    let leaders = peers.table(|table, now| table.unheard_leaders(now));
+    leaders.first()?;
+    let own = components.gossip.own().server()?.rpc_addr;
+    Some(port_unreached(own, &leaders))
 }
 
 /// Returns how many more servers are needed to reach `bootstrap_expect`. `others` is the number of
@@ -208,10 +189,8 @@ fn gone(members: &[Member]) -> Vec<(String, String)> {
     let gone = members.iter().filter(|m| m.status != MemberStatus::Alive);
     let described = gone.filter_map(|member| {
         let addr = member.says.server()?.rpc_addr;
-        Some((
-            member.says.name.to_string(),
-            format!("{addr}, {}", member.status.as_str()),
-        ))
+        let state = format!("{addr}, {}", member.status.as_str());
+        Some((member.says.name.to_string(), state))
     });
     let mut gone: Vec<(String, String)> = described.collect();
     gone.sort();
@@ -233,31 +212,23 @@ fn voters(status: &Status, members: &[Member]) -> Vec<Voter> {
     voters
 }
 
-/// The join sources. A client that waits to enrol has no gossip key yet, which is no mistake.
-fn sources(components: &Components) -> Vec<quorate_autojoin::why::Source> {
-    let (mut sources, moved) = (
-        components.why.sources(),
-        conflicts::moved(&components.gossip),
-    );
-    for source in &mut sources {
-        source.refused.retain(|it| {
-            it.reason != quorate_base::types::Reason::NodeIdConflict || !moved.contains(&it.address)
-        });
-    }
-    let Some(issuer) = components
-        .server
-        .as_ref()
-        .map(|server| server.local.issuer())
-        .filter(|_| components.membership.cluster().is_none())
-    else {
-        return sources;
+/// The join sources, without the refusals that are no mistakes: by an agent that has moved, and by a
+/// client that has no gossip key yet because it waits to enrol.
+fn sources(components: &Components) -> Vec<Source> {
+    let moved = conflicts::moved(&components.gossip);
+    let is_new = components.membership.cluster().is_none();
+    let new_server = components.server.as_ref().filter(|_| is_new);
+    let is_mistake = |refusal: &Refused| match (refusal.reason, new_server) {
+        (Reason::NodeIdConflict, _) => !moved.contains(&refusal.address),
+        (Reason::KeyMismatch, Some(server)) => {
+            let addr = refusal.address.parse::<SocketAddr>();
+            !addr.is_ok_and(|addr| server.local.issuer().is_awaited_by(addr.ip()))
+        }
+        _ => true,
     };
+    let mut sources = components.why.sources();
     for source in &mut sources {
-        source.refused.retain(|it| {
-            let addr = it.address.parse::<SocketAddr>();
-            it.reason != quorate_base::types::Reason::KeyMismatch
-                || !addr.is_ok_and(|addr| issuer.is_awaited_by(addr.ip()))
-        });
+        source.refused.retain(is_mistake);
     }
     sources
 }
@@ -268,15 +239,6 @@ mod tests {
     use quorate_raft::{Peer, ServerState};
 
     use super::*;
-
-    fn gatherer() -> Gatherer {
-        Gatherer {
-            own: NodeId::new(1),
-            catch_up_index: None,
-            key_mismatches: 0,
-            key_mismatch_at: None,
-        }
-    }
 
     fn status(is_led: bool, commit: u64, applied: u64) -> Status {
         let peer = Peer {
@@ -303,7 +265,7 @@ mod tests {
 
     #[test]
     fn caught_up_after_applying_commit_index_of_new_leader() {
-        let mut gatherer = gatherer();
+        let mut gatherer = Gatherer::default();
         for (is_led, commit, applied, is_current) in [
             (false, 10, 10, false),
             (true, 10, 9, false),
@@ -322,7 +284,7 @@ mod tests {
 
     #[test]
     fn unregistered_agent_is_not_current() {
-        let mut gatherer = gatherer();
+        let mut gatherer = Gatherer::default();
         let (behind, caught_up) = (status(true, 10, 9), status(true, 10, 10));
         for (status, is_registered, is_current) in [
             (None, false, false),
@@ -337,7 +299,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn key_mismatch_expires_after_last_contact() {
-        let mut gatherer = gatherer();
+        let mut gatherer = Gatherer::default();
         assert!(!gatherer.is_called_with_another_key(0, true));
         assert!(gatherer.is_called_with_another_key(1, true));
         tokio::time::advance(KEY_MISMATCH_TTL.saturating_sub(Duration::from_secs(1))).await;
@@ -350,7 +312,7 @@ mod tests {
 
     #[test]
     fn key_mismatch_is_forgotten_once_the_agent_has_peers() {
-        let mut gatherer = gatherer();
+        let mut gatherer = Gatherer::default();
         assert!(gatherer.is_called_with_another_key(1, true));
         assert!(!gatherer.is_called_with_another_key(1, false));
         assert!(!gatherer.is_called_with_another_key(1, true));

@@ -37,7 +37,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Runs until the agent stops.
 pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
     let warnings = &components.why.warnings;
-    let mut gatherer = Gatherer::new(&components);
+    let mut gatherer = Gatherer::default();
     let mut arrival = components.raft().cloned().map(arrival::Arrival::new);
     let mut events = Events::new(&components);
     let reset_command = components.dir.path().map(|dir| Reset::of(dir).command());

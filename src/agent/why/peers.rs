@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use quorate_autojoin::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
 use quorate_autojoin::why::{Readiness, ServerWord};
-use quorate_base::types::{MemberStatus, Reason};
+use quorate_base::types::{MemberStatus, Reason, join_with};
 use quorate_gossip::Gossip;
 
 use crate::peers::Peers;
@@ -13,17 +13,16 @@ use crate::peers::Peers;
 /// Builds the status message saying that the leader cannot reach this server at `own`. Other
 /// servers may disagree on who leads, so `leaders` can have several entries.
 pub(super) fn port_unreached(own: SocketAddr, leaders: &BTreeSet<Leader>) -> Readiness {
-    let described: Vec<String> = leaders
+    let described = leaders
         .iter()
-        .map(|leader| format!("{} at {}", leader.name, leader.addr))
-        .collect();
+        .map(|leader| format!("{} at {}", leader.name, leader.addr));
     let names = leaders.iter().map(|leader| leader.name.clone());
     Readiness {
         reason: Reason::PortUnreached,
         line: format!(
             "other servers have the leader {}, but nothing from it has reached this server's port \
              {own} for {} s; open that port for it, or correct `advertise_addr`",
-            described.join(" or "),
+            join_with(described, " or "),
             UNCALLED_AFTER.as_secs()
         ),
         missing: names.collect(),

@@ -38,12 +38,8 @@ pub(crate) async fn run(components: Arc<Components>) {
         } else {
             components.peers.fleet()
         };
-        sleep_to_tick(
-            CHANGE_INTERVAL
-                .at(fleet)
-                .mul_f64(rand::random_range(0.5..1.0)),
-        )
-        .await;
+        let jitter = rand::random_range(0.5..1.0);
+        sleep_to_tick(CHANGE_INTERVAL.at(fleet).mul_f64(jitter)).await;
         let is_ready = components.why.said().reason == Reason::Ready;
         if is_ready {
             ready_at = Instant::now();
@@ -57,7 +53,7 @@ pub(crate) async fn run(components: Arc<Components>) {
             node_id: own.node_id,
             name: own.name,
             generation: own.generation,
-            warnings: [problems(&components.why, is_stuck), notes(&components)].concat(),
+            warnings: listed(&components.why, is_stuck),
         };
         // Only a server knows the leader. A new one learns a client's report when that is repeated.
         let current = Some((report.clone(), components.raft_view.borrow().leader));
@@ -95,8 +91,8 @@ async fn send(components: &Components, report: NodeReport) -> bool {
         .is_ok()
 }
 
-/// The reason of an agent that is stuck, and its warnings.
-fn problems(why: &Why, is_stuck: bool) -> Vec<ListedWarning> {
+/// The reason of an agent that is stuck, its warnings, and its notes.
+fn listed(why: &Why, is_stuck: bool) -> Vec<ListedWarning> {
     let mut warnings = why.warnings.now();
     let mut all = Vec::new();
     if is_stuck
@@ -112,17 +108,7 @@ fn problems(why: &Why, is_stuck: bool) -> Vec<ListedWarning> {
             advice: problem.advice(),
         });
     }
-    all.extend(
-        warnings
-            .into_iter()
-            .map(|(code, warning)| ListedWarning::new(code, warning)),
-    );
+    let others = warnings.into_iter().chain(why.warnings.notes());
+    all.extend(others.map(|(code, warning)| ListedWarning::new(code, warning)));
     all
-}
-
-fn notes(components: &Components) -> Vec<ListedWarning> {
-    let notes = components.why.warnings.notes().into_iter();
-    notes
-        .map(|(code, note)| ListedWarning::new(code, note))
-        .collect()
 }

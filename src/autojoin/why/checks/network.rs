@@ -19,10 +19,7 @@ pub(in crate::why) fn advertised_address(facts: &Facts) -> Option<Problem> {
             .or_else(|| lack_of_peers(facts))
             .or_else(|| silence.map(|error| words::servers_silent(&facts.servers, error)));
         if let Some(symptom) = symptom {
-            let said = Readiness::new(
-                symptom.reason,
-                format!("{}; {}", warning.line, symptom.line),
-            );
+            let said = Readiness::new(symptom.reason, &warning.line).and(&symptom.line);
             let problem = Problem::caused_by(said, code, &warning.advice);
             return Some(problem.missing(slice::from_ref(&facts.name)));
         }
@@ -33,27 +30,22 @@ pub(in crate::why) fn advertised_address(facts: &Facts) -> Option<Problem> {
 /// The program at each join address speaks the gossip protocol.
 pub(in crate::why) fn join_port(facts: &Facts) -> Option<Problem> {
     let (addr, symptom) = (facts.foreign.first()?, lack_of_peers(facts)?);
-    let code = WarningCode::NotQuorate;
-    Some(if matches!(addr.port(), 8300 | 8500 | 8501 | 8600) {
-        let right = SocketAddr::new(addr.ip(), 8301);
-        Problem::caused_by(
-            symptom.and(&format!("{addr} is not a gossip port; join at {right}")),
-            code,
-            format!(
-                "Use port 8301 in `retry_join` of {}, and restart it.",
-                facts.name
-            ),
+    let (line, remedy) = if matches!(addr.port(), 8300 | 8500 | 8501 | 8600) {
+        let (right, name) = (SocketAddr::new(addr.ip(), 8301), &facts.name);
+        (
+            format!("{addr} is not a gossip port; join at {right}"),
+            format!("Use port 8301 in `retry_join` of {name}, and restart it."),
         )
     } else {
-        Problem::caused_by(
-            symptom.and(&format!(
-                "the program at {addr} is not a Quorate agent; it may be Consul"
-            )),
-            code,
+        (
+            format!("the program at {addr} is not a Quorate agent; it may be Consul"),
             "Quorate and Consul cannot be in one cluster. Correct `retry_join`, or move all agents \
-             at once, as the manual's page on migration describes.",
+             at once, as the manual's page on migration describes."
+                .to_owned(),
         )
-    })
+    };
+    let code = WarningCode::NotQuorate;
+    Some(Problem::caused_by(symptom.and(&line), code, remedy))
 }
 
 /// This server reaches the leader's server port, and the other servers reach its own.
