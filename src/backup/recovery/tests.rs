@@ -377,3 +377,70 @@ fn restore_that_has_begun_can_only_get_another_backup() {
     };
     assert_eq!(obstacle(&facts, Source::Own), Obstacle::Restoring);
 }
+
+#[test]
+fn store_without_a_backup_allows_an_empty_start_only_after_one_history() {
+    let mut facts = blank();
+    (facts.manifest, facts.strangers) = (Some(Manifest::new(OLD)), [OLD, OTHER].into());
+    let empty = succession(&facts, from(Source::Empty));
+    assert_eq!((empty.old, empty.others), (OLD, [OTHER].into()));
+    assert_eq!(obstacle(&facts, Source::File), Obstacle::BesideBackup);
+    facts.existing_machines = vec!["i-1".to_owned()];
+    let found = obstacle(&facts, Source::Empty);
+    assert!(matches!(found, Obstacle::MachinesExist(_)));
+    facts.manifest.as_mut().unwrap().rivals = [OTHER].into();
+    assert_eq!(obstacle(&facts, Source::Empty), Obstacle::SeveralHistories);
+}
+
+#[test]
+fn disputed_backups_need_a_choice_unless_the_loss_is_declared() {
+    let mut facts = with_backup(blank(), 5);
+    facts.manifest.as_mut().unwrap().fork = Some(Fork::Copied);
+    assert_eq!(obstacle(&facts, Source::Newest), Obstacle::SeveralHistories);
+    facts.manifest.as_mut().unwrap().phase = Phase::Lost {
+        declared_by: facts.own.clone(),
+        committed: at(1, 5),
+        ends_lineage: false,
+    };
+    let data = succession(&facts, Choice::default()).data;
+    assert_eq!(data, Data::Backup(None));
+}
+
+#[test]
+fn serving_cluster_replaces_the_named_cluster_before_held_clients_and_those_before_strangers() {
+    let [named, held] = [OLD.successor(0), OLD.successor(1 << 64)];
+    let mut facts = serving();
+    (facts.held, facts.strangers) = ([held].into(), [OTHER].into());
+    for (cluster, old) in [(Some(named), named), (Some(OLD), held), (None, held)] {
+        let choice = Choice {
+            cluster,
+            ..Choice::default()
+        };
+        assert_eq!(succession(&facts, choice).old, old);
+    }
+}
+
+#[test]
+fn existing_machines_stop_a_serving_cluster_only_from_taking_their_store() {
+    let mut facts = with_backup(serving(), 10);
+    (facts.strangers, facts.existing_machines) = ([OTHER].into(), vec!["i-1".to_owned()]);
+    assert_eq!(succession(&facts, Choice::default()).old, OTHER);
+    facts.manifest = Some(Manifest::new(OTHER));
+    let found = obstacle(&facts, Source::Newest);
+    assert!(matches!(found, Obstacle::MachinesExist(_)));
+}
+
+#[test]
+fn member_takes_no_data_that_its_case_cannot_use() {
+    let foreign = Source::Backup(name(OTHER, 1));
+    let changes: [fn(&mut Member); 3] = [
+        |member| member.awaits_restore = true,
+        |member| member.is_fenced = true,
+        |member| member.has_moved = true,
+    ];
+    for change in changes {
+        let mut facts = with_backup(serving(), 10);
+        change(member(&mut facts));
+        assert_eq!(obstacle(&facts, foreign), Obstacle::UnfitSource);
+    }
+}
