@@ -52,7 +52,7 @@ use quorate_base::host::lock;
 use quorate_base::tls;
 use quorate_base::types::{Health, Service};
 use quorate_state::{CheckEntry, NodeInfo};
-pub use registering::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, ServicesError};
+pub use registering::ServicesError;
 pub use run::{HandlerError, run_handler, shell};
 pub use sync::Catalogue;
 

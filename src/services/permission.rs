@@ -5,10 +5,11 @@
 
 use quorate_base::acl::Level::Write;
 use quorate_base::acl::{Authorizer, Denial, Resource};
+use quorate_base::types::{ADDRESS_FAULT, CLOUD_NOTICE, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use quorate_state::SERF_HEALTH;
 
+use super::Services;
 use super::difference::SERVER_SERVICE;
-use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, Services};
 
 impl Services {
     /// Requires write access to the services that have this id. The catalog ignores case.
@@ -37,8 +38,8 @@ impl Services {
         let maintained = lower.strip_prefix(SERVICE_MAINTENANCE);
         let is_reserved = id.eq_ignore_ascii_case(SERF_HEALTH)
             || lower == NODE_MAINTENANCE
-            || lower == quorate_base::types::CLOUD_NOTICE
-            || lower == quorate_base::types::ADDRESS_FAULT
+            || lower == CLOUD_NOTICE
+            || lower == ADDRESS_FAULT
             || maintained.is_some_and(|it| !it.eq_ignore_ascii_case(service_id));
         self.read(|table| {
             let node = table.node.name.as_str();

@@ -7,17 +7,13 @@
 use quorate_base::acl::{ApiCaller, TokenSetting};
 use quorate_base::definition::{CheckDefinition, Probe, ServiceDefinition};
 use quorate_base::log::{info, warn};
-use quorate_base::types::{ADDRESS_FAULT, CLOUD_NOTICE, Check, Health, Service};
+use quorate_base::types::{
+    ADDRESS_FAULT, CLOUD_NOTICE, Check, Health, NODE_MAINTENANCE, SERVICE_MAINTENANCE, Service,
+};
 
 use super::files::FileChange;
 use super::table::{Moment, Origin, Table};
 use super::{Services, run};
-
-/// Id of the check that marks a node in maintenance mode.
-pub const NODE_MAINTENANCE: &str = quorate_base::types::NODE_MAINTENANCE;
-/// The id prefix of the check that marks a service as being in maintenance. For service `web`, the
-/// check id is `_service_maintenance:web`.
-pub const SERVICE_MAINTENANCE: &str = quorate_base::types::SERVICE_MAINTENANCE;
 
 /// Why an operation on a service or check failed. Messages match Consul's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use quorate_base::types::{Health, Locality, Service, ServiceAddress, ServicePort, Weights};
-use quorate_services::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use quorate_base::types::{
+    Health, Locality, NODE_MAINTENANCE, SERVICE_MAINTENANCE, Service, ServiceAddress, ServicePort,
+    Weights,
+};
 use quorate_state::CheckEntry;
 use serde::Serialize;
 use serde_json::Value;
