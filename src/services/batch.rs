@@ -110,41 +110,32 @@ impl Table {
     /// `one_at_a_time` limits the command to one service. The caller sets it after a larger command
     /// was rejected, to find the service that caused the rejection.
     pub(super) fn next_batch(&self, one_at_a_time: bool) -> Option<Batch> {
-        let (caller, queue) = (ApiCaller::of(TokenSetting::Agent), Queue::Removals);
-        if let Some(id) = self.gone_services.first() {
+        self.removal().or_else(|| self.registrations(one_at_a_time))
+    }
+
+    /// The next deregistration. That of a service also removes its checks.
+    fn removal(&self) -> Option<Batch> {
+        let (service_id, check_id, marks) = if let Some(id) = self.gone_services.first() {
             let checks = self
                 .gone_checks
                 .iter()
                 .filter(|(_, service)| *service == id);
-            let checks = checks.map(|(check, _)| Mark::GoneCheck(check.clone()));
             let mut marks = vec![Mark::GoneService(id.clone())];
-            marks.extend(checks);
-            let command = self.deregister(Some(id), None);
-            return Some(Batch {
-                command,
-                marks,
-                caller,
-                queue,
-            });
-        }
-        if let Some(id) = self.gone_checks.keys().next() {
-            let marks = vec![Mark::GoneCheck(id.clone())];
-            let command = self.deregister(None, Some(id));
-            return Some(Batch {
-                command,
-                marks,
-                caller,
-                queue,
-            });
-        }
-        self.registrations(one_at_a_time)
-    }
-
-    fn deregister(&self, service: Option<&String>, check: Option<&String>) -> Command {
-        Command::Deregister(Deregistration {
-            node: self.node.name.to_string(),
-            service_id: service.cloned(),
-            check_id: check.cloned(),
+            marks.extend(checks.map(|(check, _)| Mark::GoneCheck(check.clone())));
+            (Some(id.clone()), None, marks)
+        } else {
+            let id = self.gone_checks.keys().next()?;
+            (None, Some(id.clone()), vec![Mark::GoneCheck(id.clone())])
+        };
+        Some(Batch {
+            command: Command::Deregister(Deregistration {
+                node: self.node.name.to_string(),
+                service_id,
+                check_id,
+            }),
+            marks,
+            caller: ApiCaller::of(TokenSetting::Agent),
+            queue: Queue::Removals,
         })
     }
 
