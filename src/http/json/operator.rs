@@ -3,14 +3,6 @@
 use quorate_api::node::Abandoned;
 use serde::{Deserialize, Serialize};
 
-/// The response of `/v1/operator/raft/transfer-leader`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct SuccessJson {
-    /// Always true; failures are reported with an HTTP error status.
-    pub(crate) success: bool,
-}
-
 /// The response of `/v1/operator/bootstrap/abandon`. Consul does not have this endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]

@@ -11,6 +11,7 @@ use quorate_state::CheckEntry;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::json::catalog::CheckJson;
 use crate::json::content_hash::content_hash;
 use crate::json::schema::{self, CONNECT, PROXY};
 
@@ -81,18 +82,22 @@ impl AgentServiceJson {
 /// A service with its checks and their aggregated status.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct ServiceHealthJson<C> {
+pub(crate) struct ServiceHealthJson {
     aggregated_status: &'static str,
     service: Option<AgentServiceJson>,
-    checks: Option<Vec<C>>,
+    checks: Option<Vec<CheckJson>>,
 }
 
-impl<C> ServiceHealthJson<C> {
-    pub(crate) fn new(status: AggregatedStatus, service: AgentServiceJson, checks: Vec<C>) -> Self {
+impl ServiceHealthJson {
+    pub(crate) fn new(
+        status: AggregatedStatus,
+        service: AgentServiceJson,
+        checks: &[CheckEntry],
+    ) -> Self {
         Self {
             aggregated_status: status.as_str(),
             service: Some(service),
-            checks: Some(checks),
+            checks: Some(checks.iter().map(CheckJson::from).collect()),
         }
     }
 

@@ -133,7 +133,7 @@ pub(crate) async fn health_by_id(context: Context, request: ApiRequest) -> Handl
     let id = request.require_rest("serviceID")?;
     let Some(service) = permitted(&context, id, Level::Read).await? else {
         let text = format!("ServiceId {id} not found");
-        let nothing = ServiceHealthJson::<CheckJson>::nothing();
+        let nothing = ServiceHealthJson::nothing();
         return answer(&request, &text, StatusCode::NOT_FOUND, &nothing);
     };
     let (aggregated, health) = health(&context, &service);
@@ -160,19 +160,11 @@ pub(crate) async fn health_by_name(context: Context, request: ApiRequest) -> Han
 
 /// Computes the overall health of `service` from its own checks and the node-level checks. Returns
 /// the status and the JSON for the response.
-fn health(
-    context: &Context,
-    service: &Service,
-) -> (AggregatedStatus, ServiceHealthJson<CheckJson>) {
-    let own = context.services().deciding_checks(&service.id);
-    let aggregated = AggregatedStatus::of(&own);
-    let datacenter = context.own.datacenter.clone();
-    let service = AgentServiceJson::new(service, datacenter.as_str());
-    let shown = own.iter().map(CheckJson::from).collect();
-    (
-        aggregated,
-        ServiceHealthJson::new(aggregated, service, shown),
-    )
+fn health(context: &Context, service: &Service) -> (AggregatedStatus, ServiceHealthJson) {
+    let checks = context.services().deciding_checks(&service.id);
+    let status = AggregatedStatus::of(&checks);
+    let service = AgentServiceJson::new(service, context.own.datacenter.as_str());
+    (status, ServiceHealthJson::new(status, service, &checks))
 }
 
 /// Maps a service's health to an HTTP status code, so that load balancers can use the endpoint as a

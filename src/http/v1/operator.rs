@@ -7,7 +7,7 @@ use quorate_api::node::PeerName;
 use quorate_base::acl::{Initiator, Level, Resource};
 
 use crate::json::agent::RaftConfigurationJson;
-use crate::json::operator::{AbandonedJson, SuccessJson};
+use crate::json::operator::AbandonedJson;
 use crate::server::endpoint::Context;
 use crate::server::reply::{HandlerResult, Refusal, Reply};
 use crate::server::request::ApiRequest;
@@ -50,7 +50,7 @@ pub(crate) async fn remove_peer(context: Context, request: ApiRequest) -> Handle
 pub(crate) async fn transfer_leader(context: Context, request: ApiRequest) -> HandlerResult {
     let to = request.params.non_empty("id").map(str::to_owned);
     context.node.transfer_leader(to).await?;
-    Reply::json(&request.params, &SuccessJson { success: true })
+    Reply::json(&request.params, &serde_json::json!({"Success": true}))
 }
 
 /// Withdraws this server from a stuck attempt to bootstrap a cluster.
