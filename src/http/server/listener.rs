@@ -4,17 +4,13 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, ready};
-use quorate_base::host::{Stream, WriteTimeout, drain, run_blocking};
+use quorate_base::host::{Stream, WriteTimeout, drain};
 use quorate_base::log::debug;
 use quorate_base::tls::{TLS_FIRST_BYTE, Tls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::UCred;
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpListener, UnixListener};
 use tokio::time::timeout;
-
-use super::administrator::Administrator;
 
 /// The response to a plaintext request on a TLS port. Go's HTTP server sends the same response.
 const PLAINTEXT_REJECTION: &[u8] =
@@ -39,12 +35,10 @@ enum Socket {
 pub(crate) struct Origin(pub(crate) Option<IpAddr>);
 
 /// An accepted connection.
-#[derive(Debug)]
-pub(crate) enum Connection {
-    Tcp(TcpStream),
-    Unix(UnixStream),
-    /// It has come through the administrator's socket, from this process.
-    Administrators(UnixStream, UCred),
+pub(crate) struct Connection {
+    pub(super) stream: Stream,
+    /// The process at the other end, if it has come through the administrator's socket.
+    pub(super) process: Option<UCred>,
 }
 
 impl From<TcpListener> for Listener {
@@ -90,49 +84,32 @@ impl Listener {
 
     /// Accepts the next connection, and returns the client's address. Cancel safe.
     pub(crate) async fn accept(&self) -> io::Result<(Connection, Origin)> {
-        match &self.socket {
+        let (stream, process, address): (Stream, _, _) = match &self.socket {
             Socket::Tcp(listener) => {
                 let (stream, from) = listener.accept().await?;
                 if let Err(error) = stream.set_nodelay(true) {
                     debug!(%error, "cannot set TCP_NODELAY on an http connection");
                 }
-                Ok((Connection::Tcp(stream), Origin(Some(from.ip()))))
+                (Box::new(WriteTimeout::new(stream)), None, Some(from.ip()))
             }
             Socket::Unix(listener) => {
                 let (stream, _unnamed) = listener.accept().await?;
-                Ok((Connection::Unix(stream), Origin(None)))
+                (Box::new(WriteTimeout::new(stream)), None, None)
             }
             Socket::Administrators(listener) => {
                 let (stream, _unnamed) = listener.accept().await?;
-                let peer = stream.peer_cred()?;
-                Ok((Connection::Administrators(stream, peer), Origin(None)))
+                let process = stream.peer_cred()?;
+                (Box::new(WriteTimeout::new(stream)), Some(process), None)
             }
-        }
+        };
+        Ok((Connection { stream, process }, Origin(address)))
     }
 }
 
 impl Connection {
-    pub(crate) fn into_stream(self) -> Stream {
-        match self {
-            Self::Tcp(stream) => Box::new(WriteTimeout::new(stream)),
-            Self::Unix(stream) | Self::Administrators(stream, _) => {
-                Box::new(WriteTimeout::new(stream))
-            }
-        }
-    }
-
-    pub(super) fn administrator(&self) -> BoxFuture<'static, Option<Administrator>> {
-        match self {
-            &Self::Administrators(_, peer) => run_blocking(move || Administrator::of(&peer))
-                .map(Option::flatten)
-                .boxed(),
-            Self::Tcp(_) | Self::Unix(_) => ready(None).boxed(),
-        }
-    }
-
     /// Performs the TLS handshake. Returns `None` on failure or timeout.
     pub(crate) async fn handshake(self, tls: &Tls, time_limit: Duration) -> Option<Stream> {
-        let mut stream = self.into_stream();
+        let mut stream = self.stream;
         let handshake = async {
             let first = stream.read_u8().await.ok()?;
             if first != TLS_FIRST_BYTE {

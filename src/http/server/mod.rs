@@ -37,7 +37,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use quorate_api::Reader;
 use quorate_api::node::Node;
-use quorate_base::host::{Refused, Stream, drain, propagate_panic};
+use quorate_base::host::{Refused, Stream, drain, propagate_panic, run_blocking};
 use quorate_base::log::{debug, warn};
 use quorate_base::tls::Tls;
 use quorate_base::types::Warning;
@@ -193,9 +193,14 @@ impl Api {
 
     /// Serves one connection. If the connection uses TLS, performs the handshake first.
     async fn serve_connection(self, connection: Connection, tls: Option<Tls>, accepted: &Accepted) {
-        let administrator = connection.administrator().await;
+        let administrator = match connection.process {
+            Some(process) => Box::pin(run_blocking(move || Administrator::of(&process)))
+                .await
+                .flatten(),
+            None => None,
+        };
         let stream = match tls {
-            None => Some(connection.into_stream()),
+            None => Some(connection.stream),
             Some(tls) => {
                 let timeout = self.context.node.http().handshake_within;
                 // Box the handshake future, so that its 4 KiB are freed when it completes rather
