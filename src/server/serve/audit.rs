@@ -150,10 +150,7 @@ impl Drop for Entry<'_> {
                     text.truncate(end);
                 }
             }
-            let is_refused = matches!(
-                self.result,
-                Outcome::Denied | Outcome::OverQuota | Outcome::RateLimited
-            );
+            let is_refused = self.result.is_refusal();
             if is_refused {
                 self.objects.truncate(REFUSED_OBJECTS_MAX);
                 self.details.truncate(REFUSED_OBJECTS_MAX);
@@ -185,6 +182,11 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
+    /// Whether the caller's rights or a limit kept the request from running.
+    pub(super) const fn is_refusal(self) -> bool {
+        matches!(self, Self::Denied | Self::OverQuota | Self::RateLimited)
+    }
+
     /// `None` if another server has to handle the request.
     pub(super) fn of(response: &Response) -> Option<Self> {
         Some(match response {

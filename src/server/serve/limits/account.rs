@@ -110,11 +110,7 @@ impl Local {
         let is_write = outcome == Outcome::Ok && request.is_change() && !is_restore;
         let counts = Activity {
             requests: 1,
-            refused: matches!(
-                outcome,
-                Outcome::Denied | Outcome::OverQuota | Outcome::RateLimited
-            )
-            .into(),
+            refused: outcome.is_refusal().into(),
             bytes_written: if is_write { encoded_len(request) } else { 0 },
             bytes_read: match response {
                 Response::Selected(reading) if let Payload::Local(data) = &reading.data => {
