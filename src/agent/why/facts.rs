@@ -162,7 +162,7 @@ fn foreign(components: &Components) -> Vec<SocketAddr> {
     let members = components.gossip.roster();
     let statuses = components.why.source_statuses.borrow();
     let all = statuses.iter().flat_map(|status| &status.last_join.foreign);
-    let is_member = |addr| members.iter().any(|it| it.says.gossip_addr == addr);
+    let is_member = |addr| members.iter().any(|member| member.says.gossip_addr == addr);
     all.copied().filter(|addr| !is_member(*addr)).collect()
 }
 

@@ -68,7 +68,7 @@ fn listed_clients(components: &Components, members: &[Member]) -> Vec<String> {
 /// The cluster of the other members, if none of its servers is alive, and its live clients.
 fn lost_cluster(members: &[Member]) -> Option<LostCluster> {
     let served: BTreeSet<_> = alive_servers(members)
-        .map(|(it, _)| it.says.cluster)
+        .map(|(server, _)| server.says.cluster)
         .collect();
     let mut clusters = members.iter().filter_map(|member| member.says.cluster);
     let cluster = clusters.find(|cluster| !served.contains(&Some(*cluster)))?;
