@@ -94,8 +94,8 @@ impl Location {
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         let is_word = |c: char| c.is_ascii_alphanumeric() || c == '-';
         let is_name = !value.is_empty() && value.chars().all(is_word);
-        let is_server = Url::parse(value).is_ok_and(|it| {
-            ["http", "https"].contains(&it.scheme()) && !has_login(&it) && it.query().is_none()
+        let is_server = Url::parse(value).is_ok_and(|url| {
+            ["http", "https"].contains(&url.scheme()) && !has_login(&url) && url.query().is_none()
         });
         let is_key = !value.is_empty() && value.chars().all(|c| is_word(c) || ":/_".contains(c));
         let valid_if = |is_valid: bool| {
@@ -138,7 +138,7 @@ impl FromStr for Location {
         let unknown = || format!("is no place for backups; {FORMS}");
         let url = Url::parse(text).map_err(|_no_url| unknown())?;
         let mut services = Service::ALL.into_iter();
-        let service = services.find(|it| it.scheme() == url.scheme());
+        let service = services.find(|service| service.scheme() == url.scheme());
         let service = service.filter(|_| text.contains("://") && url.fragment().is_none());
         let (service, bucket) = (service.ok_or_else(unknown)?, url.host_str().unwrap_or(""));
         if has_login(&url) {
@@ -157,7 +157,7 @@ impl FromStr for Location {
         if path.contains(char::is_control) {
             return Err("has a control character".to_owned());
         }
-        let path = path.split('/').filter(|it| !it.is_empty());
+        let path = path.split('/').filter(|part| !part.is_empty());
         let mut location = Self {
             service,
             bucket: bucket.to_owned(),

@@ -60,7 +60,7 @@ impl FromStr for Name {
                 random: u32::from_str_radix(random, 16).ok()?,
             })
         };
-        let name = parse().filter(|it| it.to_string() == text);
+        let name = parse().filter(|name| name.to_string() == text);
         name.ok_or("is not the name of a backup")
     }
 }

@@ -176,7 +176,9 @@ async fn s3(
         None if endpoint.is_some() => "us-east-1".to_owned(),
         None => {
             let found = quorate_providers::internal::aws_region(&io, AwsSource::Chain).await;
-            found.map_err(|it| format!("add ?region=NAME to the URL: {}", StoreError::from(it)))?
+            found.map_err(|error| {
+                format!("add ?region=NAME to the URL: {}", StoreError::from(error))
+            })?
         }
     };
     let mut builder = AmazonS3Builder::new()
@@ -215,7 +217,7 @@ async fn s3(
         Some(given) => Arc::new(StaticCredentialProvider::new(AwsCredential {
             key_id: given.id.clone(),
             secret_key: given.key.expose().to_owned(),
-            token: (given.session_token.as_ref()).map(|it| it.expose().to_owned()),
+            token: (given.session_token.as_ref()).map(|token| token.expose().to_owned()),
         })),
         None => renewed(move || aws_credential(access.clone(), region.clone()).boxed()),
     };
@@ -230,7 +232,7 @@ async fn aws_credential(
     Ok(AwsCredential {
         key_id: found.access_key_id,
         secret_key: found.secret_access_key.reveal().to_owned(),
-        token: found.session_token.map(|it| it.reveal().to_owned()),
+        token: found.session_token.map(|token| token.reveal().to_owned()),
     })
 }
 
@@ -249,7 +251,7 @@ fn azure(
         builder = builder.with_endpoint(endpoint.clone());
     }
     let given = location.credentials.as_ref();
-    let given = given.map(|it| it.key.expose().to_owned());
+    let given = given.map(|given| given.key.expose().to_owned());
     builder = match given.or_else(|| io.environment().value("AZURE_STORAGE_KEY")) {
         Some(key) => builder.with_access_key(key),
         None => builder.with_credentials(bearer(access, AzureCredential::BearerToken)),
@@ -313,7 +315,9 @@ impl<T: Send + Sync> CredentialProvider for Renewed<T> {
 
     async fn get_credential(&self) -> object_store::Result<Arc<T>> {
         let mut last = self.last.lock().await;
-        if let Some((fresh, _)) = last.as_ref().filter(|it| it.1.elapsed() < CREDENTIALS_TTL) {
+        if let Some((fresh, at)) = &*last
+            && at.elapsed() < CREDENTIALS_TTL
+        {
             return Ok(Arc::clone(fresh));
         }
         let failed = |error| object_store::Error::Generic {

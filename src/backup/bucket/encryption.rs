@@ -92,7 +92,7 @@ impl Keys {
         let tokens = secret.into_iter().flat_map(ClusterSecret::backup_secrets);
         let mut all = key
             .into_iter()
-            .chain(tokens.map(|it| it.expose().as_bytes()));
+            .chain(tokens.map(|token| token.expose().as_bytes()));
         Some(Self {
             first: all.next()?.to_vec(),
             others: all.chain(old_keys).map(<[u8]>::to_vec).collect(),
@@ -224,7 +224,7 @@ fn derive(secret: &[u8], salt: &[u8], purpose: &str) -> [u8; 32] {
     let (mut key, info) = ([0; 32], [b"quorate backup ", purpose.as_bytes()]);
     let extracted = Salt::new(HKDF_SHA256, salt).extract(secret);
     let expanded = extracted.expand(&info, HKDF_SHA256);
-    let filled = expanded.and_then(|it| it.fill(&mut key));
+    let filled = expanded.and_then(|expanded| expanded.fill(&mut key));
     filled.expect("the key has the length of the hash");
     key
 }
@@ -270,12 +270,13 @@ struct Encrypting<'a> {
 
 impl Encrypting<'_> {
     fn write_segment(&mut self, is_last: bool) -> io::Result<()> {
-        let (it, too_large) = (&mut self.segments, io::ErrorKind::FileTooLarge);
-        let position = it.advance().ok_or(too_large)?;
-        let encrypted = (it.cipher).encrypt_in_place(position, is_last, &[], &mut it.buffer);
+        let too_large = io::ErrorKind::FileTooLarge;
+        let position = self.segments.advance().ok_or(too_large)?;
+        let Segments { cipher, buffer, .. } = &mut self.segments;
+        let encrypted = cipher.encrypt_in_place(position, is_last, &[], buffer);
         encrypted.map_err(|_opaque| too_large)?;
-        self.to.write_all(&it.buffer)?;
-        it.buffer.clear();
+        self.to.write_all(buffer)?;
+        buffer.clear();
         Ok(())
     }
 }
@@ -302,14 +303,15 @@ impl Decrypting {
         let mut plain = Vec::with_capacity(bytes.len());
         loop {
             bytes = bytes.get(self.0.fill(bytes, SEGMENT_BYTES + TAG_BYTES)..)?;
-            let (it, is_last) = (&mut self.0, bytes.is_empty());
+            let is_last = bytes.is_empty();
             if is_last && !is_end {
                 return Some(plain);
             }
-            let position = it.advance()?;
-            let opened = (it.cipher).decrypt_in_place(position, is_last, &[], &mut it.buffer);
+            let position = self.0.advance()?;
+            let Segments { cipher, buffer, .. } = &mut self.0;
+            let opened = cipher.decrypt_in_place(position, is_last, &[], buffer);
             opened.ok()?;
-            plain.append(&mut it.buffer);
+            plain.append(buffer);
             if is_last {
                 return Some(plain);
             }

@@ -131,13 +131,13 @@ impl Bucket {
                 self.location
             )));
         }
-        let object = |it: object_store::ObjectMeta| {
-            let parts: Vec<_> = it.location.prefix_match(&self.root)?.collect();
+        let object = |meta: object_store::ObjectMeta| {
+            let parts: Vec<_> = meta.location.prefix_match(&self.root)?.collect();
             let parts: Vec<&str> = parts.iter().map(AsRef::as_ref).collect();
             Some(Object {
                 path: parts.join("/"),
-                bytes: it.size,
-                stored_ms: it.last_modified.timestamp_millis().try_into().unwrap_or(0),
+                bytes: meta.size,
+                stored_ms: u64::try_from(meta.last_modified.timestamp_millis()).unwrap_or(0),
             })
         };
         Ok(listed.into_iter().filter_map(object).collect())
@@ -201,7 +201,7 @@ impl Bucket {
         let bytes = self
             .call((Action::Read, name, RECORD_TIMEOUT), reading)
             .await?;
-        let parsed = bytes.map(|it| serde_json::from_slice(&it)).transpose();
+        let parsed = bytes.as_deref().map(serde_json::from_slice).transpose();
         parsed.map_err(|error| {
             BucketError::Damaged(format!("{} is damaged: {error}", self.url(name)))
         })

@@ -29,7 +29,7 @@ impl Http for Fake {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
         let (objects, tamper) = &mut *self.0.lock().unwrap();
         let proof = request.headers.get("authorization");
-        let proof = proof.map_or("", |it| it.to_str().unwrap());
+        let proof = proof.map_or("", |proof| proof.to_str().unwrap());
         let reply = if request.url.host_str() == Some("metadata.example") {
             Reply {
                 status: 200,
@@ -58,7 +58,9 @@ impl Http for Fake {
 
 impl Fake {
     async fn open(url: &str) -> (Self, Bucket) {
-        let fake = Self(Arc::new(Mutex::new((store::Objects::new(), |_, it| it))));
+        let fake = Self(Arc::new(Mutex::new((store::Objects::new(), |_, reply| {
+            reply
+        }))));
         let variables = Environment::fixed([
             ("AWS_ACCESS_KEY_ID", "id"),
             ("AWS_SECRET_ACCESS_KEY", "key"),
@@ -116,7 +118,7 @@ async fn save(bucket: &Bucket, index: u64, keys: &Keys, len: usize) -> Result<u6
 async fn load(bucket: &Bucket, index: u64, keys: &Keys) -> Result<Vec<u8>, BucketError> {
     let name = name(index).to_string();
     let fetched = bucket.fetch(&name, keys, Vec::new(), &mut |_, _| {}).await;
-    fetched.map(|it| it.0)
+    fetched.map(|(content, _)| content)
 }
 
 fn claim(successor: u128) -> SuccessorRecord {

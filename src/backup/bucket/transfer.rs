@@ -108,7 +108,7 @@ impl Bucket {
         let parsed = Header::parse(&start);
         let (header, len) =
             parsed.ok_or_else(|| damaged("is damaged, or no backup that this version can read"))?;
-        if self.full_name(name).is_some_and(|it| it != header.name) {
+        if self.full_name(name).is_some_and(|full| full != header.name) {
             return Err(damaged("is damaged, or was stored under another name"));
         }
         Ok((header, start.slice(..len), size))
@@ -180,7 +180,7 @@ impl Bucket {
             let opening = spawn_blocking(move || {
                 let written = decrypting
                     .next(&part, at == size)
-                    .map(|it| to.write_all(&it));
+                    .map(|plain| to.write_all(&plain));
                 (decrypting, to, written)
             });
             let stopped = || BucketError::store("the agent is stopping");
@@ -199,6 +199,6 @@ impl Bucket {
     pub async fn verify(&self, name: Name, keys: &Keys) -> Result<u64, BucketError> {
         let name = name.to_string();
         let fetched = self.fetch(&name, keys, io::sink(), &mut |_, _| {}).await;
-        fetched.map(|it| it.1)
+        fetched.map(|(_, size)| size)
     }
 }

@@ -101,6 +101,6 @@ pub(super) fn message(body: &[u8]) -> String {
         .flatten()
         .filter_map(|part| part.lines().next());
     let text = first_lines.collect::<Vec<_>>().join(": ");
-    let shown = text.chars().filter(|it| !it.is_control());
+    let shown = text.chars().filter(|c| !c.is_control());
     shown.take(MESSAGE_CHARS_MAX).collect()
 }

@@ -61,7 +61,7 @@ async fn compare(
         ));
     }
     let newest = view.verified?;
-    let backup = newest.parse().ok().filter(|it| Some(*it) != *opened)?;
+    let backup = newest.parse().ok().filter(|name| Some(*name) != *opened)?;
     let opening = async {
         let bucket = backups.stores.first().await?;
         bucket.check_start(&newest, &backups.stores.keys()).await

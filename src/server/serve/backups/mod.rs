@@ -136,7 +136,7 @@ impl Backups {
     async fn leading(&self) -> Option<ClusterId> {
         let (mut view, mut cluster) = (self.raft_view.clone(), self.cluster.clone());
         let cluster = *cluster.wait_for(Option::is_some).await.ok()?;
-        view.wait_for(|it| it.is_leader).await.ok()?;
+        view.wait_for(|view| view.is_leader).await.ok()?;
         cluster
     }
 }

@@ -60,7 +60,7 @@ impl Revocations {
                 || !self
                     .join_tokens
                     .iter()
-                    .all(|it| state.enrolment().has_token(it)))
+                    .all(|digest| state.enrolment().has_token(digest)))
     }
 
     /// Notes a new backup, and returns the one that it replaces. Once in each `interval`, one stays.
