@@ -106,8 +106,7 @@ impl Command<'_> {
         let Some((bucket, Some(manifest))) = self.open_store().await? else {
             return Ok(());
         };
-        let backups = bucket.backups(manifest.cluster).await?;
-        let newest = manifest.source(bucket.describe_last(&backups).await);
+        let newest = bucket.newest(&manifest).await?;
         if let Some(name) = newest.map(|newest| newest.name.to_string())
             && let Ok(Ok((header, ..))) = timeout(STORE_TIMEOUT, bucket.header(&name)).await
         {
