@@ -144,7 +144,7 @@ impl Successor<'_> {
                 Ok(true) => return,
                 Ok(false) => {
                     // A server that has handed over keeps showing its error.
-                    if failed_at.is_none_or(|it| it.elapsed() > ERROR_TTL) {
+                    if failed_at.is_none_or(|at| at.elapsed() > ERROR_TTL) {
                         let warning = Warning::new(
                             "the leader is restoring the backup, and no server answers until then",
                             "If this lasts, `quorate info -why` at the leader says why.",
@@ -171,7 +171,7 @@ impl Successor<'_> {
     /// that two faulty servers do not take turns.
     async fn hand_over(&self) -> Option<()> {
         let status = Some(self.raft.status()).filter(Status::is_leader)?;
-        let others = status.voters().filter(|it| it.id != status.id);
+        let others = status.voters().filter(|voter| voter.id != status.id);
         let to = others.choose(&mut rand::rng())?;
         warn!(target: "agent.backup", to = to.peer.name, "handing leadership over: cannot restore");
         self.raft.transfer_leader(Some(to.id)).await.ok()
@@ -210,7 +210,7 @@ impl Successor<'_> {
                 .await;
             return released
                 .map(|()| true)
-                .map_err(|it| BucketError::store(chain(&it)));
+                .map_err(|error| BucketError::store(chain(&error)));
         }
         if self.components.raft_view.borrow().is_leader {
             self.restore().await?;
@@ -229,8 +229,8 @@ impl Successor<'_> {
         let manifest = manifest.ok_or_else(missing)?;
         if !manifest.is_led_by(self.cluster) {
             let mut destinations = self.components.backups.report().destinations.into_iter();
-            let error = destinations.next().and_then(|it| it.error);
-            return error.map_or(Ok(()), |it| Err(BucketError::store(it)));
+            let error = destinations.next().and_then(|first| first.error);
+            return error.map_or(Ok(()), |error| Err(BucketError::store(error)));
         }
         let name = manifest.backup.ok_or_else(missing)?.name;
         let is_complete = manifest.complete_backup == Some(name)
@@ -325,7 +325,7 @@ impl Successor<'_> {
         let id = rand::random();
         let write = async |step| match self.raft.write(Command::Restore { id, step }).await {
             Ok(Applied::Refused(why)) => Err(why),
-            written => written.map(drop).map_err(|it| it.to_string()),
+            written => written.map(drop).map_err(|error| error.to_string()),
         };
         // Another leader may have restored during the download. From here on, only one upload can end.
         write(RestoreStep::Begin).await?;
@@ -337,23 +337,19 @@ impl Successor<'_> {
         // A restore keeps the cluster's own limits and join tokens, so this cluster gets them first.
         // After a loss of writes, a token may have been spent or deleted.
         let tokens = state.commands_for_join_tokens().filter(|_| is_complete);
-        for command in state
-            .commands_for_limits()
-            .chain(tokens)
-            .collect::<Vec<_>>()
-        {
-            self.raft
-                .write(command)
-                .await
-                .map_err(|it| it.to_string())?;
+        let commands: Vec<_> = state.commands_for_limits().chain(tokens).collect();
+        for command in commands {
+            let written = self.raft.write(command).await;
+            written.map_err(|error| error.to_string())?;
         }
         let mut chunks = chunked(CHUNK_BYTES, move |mut to| state.export(&mut to));
         while let Some(chunk) = chunks.next().await {
-            write(RestoreStep::Append(chunk.map_err(|it| it.to_string())?)).await?;
+            let chunk = chunk.map_err(|error| error.to_string())?;
+            write(RestoreStep::Append(chunk)).await?;
         }
         match local.finish_restore(id).await {
             Ok(Applied::Refused(why)) => Err(why),
-            finished => finished.map(drop).map_err(|it| it.to_string()),
+            finished => finished.map(drop).map_err(|error| error.to_string()),
         }
     }
 }

@@ -118,19 +118,21 @@ impl Components {
     async fn ask_own_servers(&self) -> Result<bool, DataDirError> {
         let members = self.gossip.servers();
         let servers = other_servers(&members, self.gossip.own().node_id);
-        let addresses = servers.filter_map(|it| Some(it.says.server()?.rpc_addr));
+        let addresses = servers.filter_map(|server| Some(server.says.server()?.rpc_addr));
         let asked =
             addresses.map(|addr| call::predecessors().send(self.router.pool(), addr, TIMEOUT));
         let offers = join_all(asked).await;
         let held = self.membership.predecessors().held();
         if let Some((wan, held)) = self.router.datacenters().zip(held)
+            && offers.iter().all(Result::is_ok)
             && offers
                 .iter()
-                .all(|it| it.as_ref().is_ok_and(|it| it.predecessors.names(held)))
+                .flatten()
+                .all(|offer| offer.predecessors.names(held))
         {
             wan.note_shared_hold(held);
         }
-        let answered = offers.iter().flatten().any(|it| it.cluster.is_some());
+        let answered = offers.iter().flatten().any(|offer| offer.cluster.is_some());
         for offer in offers.into_iter().flatten() {
             let known = self.membership.predecessors();
             if known.merged(&offer.predecessors) != known {
@@ -148,13 +150,13 @@ impl Components {
         let own = self.gossip.own();
         let conflicts = seen.iter().map(|seen| &seen.conflict);
         let others = conflicts
-            .filter(|it| {
+            .filter(|conflict| {
                 matches!(
-                    it.kind,
+                    conflict.kind,
                     ConflictKind::Cluster | ConflictKind::AmbiguousCluster
                 )
             })
-            .flat_map(|it| [it.ours.addr, it.theirs.addr])
+            .flat_map(|conflict| [conflict.ours.addr, conflict.theirs.addr])
             .filter(|addr| *addr != own.gossip_addr);
         let Some(addr) = others.choose(&mut rand::rng()) else {
             return Ok(());
@@ -227,7 +229,7 @@ impl Components {
             self.gossip
                 .members()
                 .iter()
-                .filter_map(|it| it.says.cluster),
+                .filter_map(|member| member.says.cluster),
         );
         if let Some(bootstrap) = self.bootstrap() {
             heard.extend(bootstrap.clusters().await);

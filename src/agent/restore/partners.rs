@@ -20,7 +20,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 async fn views(components: &Components) -> Vec<(NodeName, BackupView)> {
     let members = components.gossip.servers();
     let others = other_servers(&members, components.gossip.own().node_id)
-        .filter_map(|it| Some((&it.says.name, it.says.server()?.rpc_addr)));
+        .filter_map(|server| Some((&server.says.name, server.says.server()?.rpc_addr)));
     let asked = others.map(async |(name, addr)| {
         let answer = call::backup_view().send(components.router.pool(), addr, ASK_TIMEOUT);
         Some((name.clone(), answer.await.ok()?))
@@ -57,15 +57,15 @@ pub(super) async fn found_by_others(components: &Components) -> Option<String> {
     let mut finders = views(components).await;
     let has_seen_it = finders
         .iter()
-        .any(|it| it.1.finding == BackupAvailability::Backup);
+        .any(|(_, view)| view.finding == BackupAvailability::Backup);
     let best = if has_seen_it {
         BackupAvailability::Backup
     } else {
         BackupAvailability::OutOfReach
     };
-    finders.retain(|it| it.1.finding == best);
+    finders.retain(|(_, view)| view.finding == best);
     let url = finders.first()?.1.backup_url.as_ref()?;
-    let names = short_list(finders.iter().map(|it| &it.0));
+    let names = short_list(finders.iter().map(|(name, _)| name));
     Some(format!("{url} has a backup according to {names}"))
 }
 

@@ -77,7 +77,8 @@ impl<'a> UninitialisedServer<'a> {
         );
         loop {
             let servers = components.gossip.servers();
-            let is_joining = alive_servers(&servers).any(|(it, _)| it.says.cluster.is_some());
+            let is_joining =
+                alive_servers(&servers).any(|(server, _)| server.says.cluster.is_some());
             let blank = match components.bootstrap() {
                 Some(bootstrap) if !is_joining => bootstrap.blank_servers().await,
                 _ => None,
@@ -174,7 +175,7 @@ impl<'a> UninitialisedServer<'a> {
 
     async fn verify(&mut self, bucket: &Bucket, backup: Name) -> Verdict {
         let known = self.verdict.take();
-        let known = known.filter(|it| it.0 == backup && it.2.elapsed() < VERDICT_TTL);
+        let known = known.filter(|(name, _, at)| *name == backup && at.elapsed() < VERDICT_TTL);
         let (verdict, at) = match known {
             Some((_, Err(BucketError::Store(_)), _)) | None => (
                 bucket.verify(backup, &self.stores.keys()).await,

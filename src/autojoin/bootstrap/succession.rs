@@ -87,7 +87,8 @@ impl Predecessors {
 
     /// A predecessor whose clients may not follow yet.
     pub fn held(&self) -> Option<ClusterId> {
-        self.0.iter().find(|(_, follow)| !**follow).map(|it| *it.0)
+        let held = self.0.iter().find(|(_, follow)| !**follow);
+        held.map(|(old, _)| *old)
     }
 
     pub fn len(&self) -> usize {
@@ -117,14 +118,10 @@ impl Predecessors {
 
 impl fmt::Display for Predecessors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let held = |clients_follow| {
-            if clients_follow {
-                ""
-            } else {
-                " (clients held)"
-            }
-        };
-        let all = self.0.iter().map(|(id, it)| format!("{id}{}", held(*it)));
+        let all = self.0.iter().map(|(id, clients_follow)| {
+            let held = (!clients_follow).then_some(" (clients held)");
+            format!("{id}{}", held.unwrap_or_default())
+        });
         f.write_str(&short_list(all))
     }
 }

@@ -11,7 +11,7 @@ pub(super) use forecast::forecast;
 use std::time::Duration;
 
 use quorate_backup::observed::CloudReport;
-use quorate_backup::{Manifest, Server};
+use quorate_backup::{Machine, Manifest, Server};
 use quorate_base::host::lock;
 use quorate_base::types::{chain, short_list};
 use quorate_directory::{CONFIRMATION, Verdict};
@@ -130,9 +130,9 @@ async fn ask_cloud(
     }
     let mut machines = Vec::new();
     for Server { name, machine, .. } in servers {
-        let machine = machine.clone().filter(|it| it.cloud == cloud.name());
-        let it = machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
-        let (scope, id) = (it.scope, it.id);
+        let machine = machine.clone().filter(|known| known.cloud == cloud.name());
+        let Machine { scope, id, .. } =
+            machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
         machines.push(MachineId { scope, id });
     }
     let findings = components.directory.verdicts(&cloud, &own, &machines).await;

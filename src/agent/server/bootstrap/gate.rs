@@ -56,18 +56,19 @@ impl Gate {
         let proposer = proposal.ballot.proposer;
         let is_stuck = self
             .partners()
-            .is_some_and(|it| it.stuck.contains(&proposer));
-        !is_stuck && self.accepts(proposal.members.iter().map(|it| it.raft_id))
+            .is_some_and(|partners| partners.stuck.contains(&proposer));
+        !is_stuck && self.accepts(proposal.members.iter().map(|member| member.raft_id))
     }
 
     pub(super) fn may_propose(&self, members: &[bootstrap::Server]) -> bool {
-        !matches!(self, Self::Agrees(_)) && self.accepts(members.iter().map(|it| it.raft_id))
+        !matches!(self, Self::Agrees(_))
+            && self.accepts(members.iter().map(|member| member.raft_id))
     }
 
     /// Whether all these servers may be members.
     pub(crate) fn accepts(&self, mut servers: impl Iterator<Item = RaftId>) -> bool {
         match self.partners() {
-            Some(partners) => servers.all(|it| partners.all.contains(&it)),
+            Some(partners) => servers.all(|server| partners.all.contains(&server)),
             None => matches!(self, Self::Open),
         }
     }
@@ -83,7 +84,8 @@ impl Gate {
     /// Nobody waits for the proposal of a server that is stuck. It counts like one without
     /// `bootstrap_expect`, which can still be a voter.
     pub(super) fn adjusted(&self, mut peer: Peer) -> Peer {
-        if matches!(self, Self::Restores(it) if it.partners.stuck.contains(&peer.server.raft_id)) {
+        if matches!(self, Self::Restores(plan) if plan.partners.stuck.contains(&peer.server.raft_id))
+        {
             peer.expectation = Expectation::Nothing;
         }
         peer
@@ -103,8 +105,9 @@ impl BootstrapDriver {
     /// This server and the others that say they are blank; `None` while it takes part in a proposal.
     pub(crate) async fn blank_servers(&self) -> Option<BTreeSet<RaftId>> {
         let view = self.view(&*self.ledger_store.lock().await);
-        let all = view.blank().map(|it| &it.server).chain([&view.own.server]);
-        (*view.ledger.seat() == LedgerState::Blank).then(|| all.map(|it| it.raft_id).collect())
+        let others = view.blank().map(|peer| peer.server.raft_id);
+        let all = others.chain([view.own.server.raft_id]).collect();
+        (*view.ledger.seat() == LedgerState::Blank).then_some(all)
     }
 
     /// Why this server and these others could not bootstrap a cluster, even if all were blank.
