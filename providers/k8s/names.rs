@@ -7,11 +7,9 @@
 
 use std::net::IpAddr;
 
-use super::{NAME, keys, login};
+use super::{keys, login};
 use crate::common::names;
-use crate::{
-    Address, DnsError, Instance, Kind, Lookup, Record, RecordData, RecordKind, ResolveError, Seen,
-};
+use crate::{Address, Instance, Lookup, Record, RecordData, RecordKind, ResolveError, Seen};
 
 const OPERATION: &str = "look up the service";
 
@@ -54,7 +52,7 @@ pub(super) async fn service(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), R
     };
     let name = format!("_{port}._tcp.{name}");
     let records = names::ask(lookup, &format!("{name}."), RecordKind::Srv).await;
-    for record in records.map_err(|error| failed(&name, error))? {
+    for record in records.map_err(|error| names::failed(lookup, &name, error))? {
         let RecordData::Srv { port, target, .. } = record.data else {
             continue;
         };
@@ -87,12 +85,12 @@ async fn addresses(lookup: Lookup<'_>, name: &str) -> Result<Vec<IpAddr>, Resolv
         match names::ask(lookup, &format!("{name}."), kind).await {
             Ok(records) => found.extend(records.iter().filter_map(Record::ip)),
             Err(error) if error.is_absence() => last = Some(error),
-            Err(error) => return Err(failed(name, error)),
+            Err(error) => return Err(names::failed(lookup, name, error)),
         }
     }
     match last {
         // The name may be created later, so report its absence as an error, not as an empty result.
-        Some(error) if found.is_empty() => Err(failed(name, error)),
+        Some(error) if found.is_empty() => Err(names::failed(lookup, name, error)),
         _ => Ok(found),
     }
 }
@@ -102,13 +100,4 @@ async fn namespace(lookup: Lookup<'_>) -> Result<String, ResolveError> {
         "own" => login::pod_namespace(lookup).await,
         name => Ok(name.to_owned()),
     }
-}
-
-fn failed(name: &str, error: DnsError) -> ResolveError {
-    let kind = match error {
-        DnsError::NoAddress { .. } | DnsError::NoName { .. } => Kind::Absent,
-        DnsError::Unavailable { .. } => Kind::Unavailable,
-    };
-    let failed = ResolveError::new(kind, NAME, OPERATION);
-    failed.with("name", name).with_source(error)
 }
