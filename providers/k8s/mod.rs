@@ -140,7 +140,7 @@ async fn endpoints(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveErr
         merged.add(&slice, service, &wanted, seen);
     };
     list.read(&rest, &mut seen.instances, add).await?;
-    let is_terminating = |it: &&Instance| it.state.as_deref() == Some(slices::TERMINATING);
+    let is_terminating = |pod: &&Instance| pod.state.as_deref() == Some(slices::TERMINATING);
     if let Some(notes) = &lookup.io.notes {
         for instance in seen.instances.iter().filter(is_terminating) {
             notes.add_starting(Starting {

@@ -62,8 +62,8 @@ pub(super) fn refuse_unused_secret(paths: &[PathBuf], config: &Config, report: &
         }
     });
     if let Some(file) = folders
-        .map(|it| it.join("cluster.secret"))
-        .find(|it| it.is_file())
+        .map(|folder| folder.join("cluster.secret"))
+        .find(|file| file.is_file())
     {
         let file = file.display();
         report.error(ConfigError::Conflict {

@@ -40,7 +40,7 @@ pub(super) async fn verdicts(
         Ok(answer) => answer
             .gaps
             .first()
-            .map_or(Ok(()), |it| Err(chain(&it.error))),
+            .map_or(Ok(()), |gap| Err(chain(&gap.error))),
         Err(error) => Err(chain(&error)),
     };
     let mut results = vec![

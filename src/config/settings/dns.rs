@@ -25,7 +25,8 @@ settings! {
 
     /// Networks besides loopback whose queries a server answers with the token from its secret file,
     /// such as 10.0.0.0/8. Whoever is in them can look up all names.
-    "dns_config.trusted_cidrs" => dns.trusted = |it| it.list(parse_network), reloaded;
+    "dns_config.trusted_cidrs" => dns.trusted = |reader| reader.list(parse_network),
+        reloaded;
 
     /// Allow any server to answer DNS queries, not only the leader.
     "dns_config.allow_stale" => dns.allow_stale, default("true"), reloaded;

@@ -46,21 +46,21 @@ macro_rules! fields {
 }
 
 fields! {
-    bool => Switch, |it| it;
-    Mode => Switch, |it| *it == Self::Server;
-    ScriptChecks => Switch, |it| *it != Self::Off;
-    u8, u16, u32, u64, usize => Integer, |it| it;
-    Duration => Duration, |it| format_short(*it);
-    String, PathBuf, IpAddr, SocketAddr, NodeName, Datacenter => Text, |it| it;
-    NodeId, IpNet, ApiAddress, Rate => Text, |it| it.to_string();
-    BootstrapSafety, RecursorStrategy, Facility, MinVersion => Text, |it| it.as_str();
+    bool => Switch, |value| value;
+    Mode => Switch, |value| *value == Self::Server;
+    ScriptChecks => Switch, |value| *value != Self::Off;
+    u8, u16, u32, u64, usize => Integer, |value| value;
+    Duration => Duration, |value| format_short(*value);
+    String, PathBuf, IpAddr, SocketAddr, NodeName, Datacenter => Text, |value| value;
+    NodeId, IpNet, ApiAddress, Rate => Text, |value| value.to_string();
+    BootstrapSafety, RecursorStrategy, Facility, MinVersion => Text, |value| value.as_str();
     Level => Text, |level| level.as_str().to_uppercase();
-    DefaultPolicy, DownPolicy, Platform, RateMode => Text, |it| it.as_str();
+    DefaultPolicy, DownPolicy, Platform, RateMode => Text, |value| value.as_str();
     GossipKey, Secret, JoinTokenText, ClusterSecret => Text, |_| mask::HIDDEN;
-    Texts => List, |it| it.iter().map(mask::query).collect::<Vec<_>>();
+    Texts => List, |value| value.iter().map(mask::query).collect::<Vec<_>>();
     // A `Value` holds the definition of a service, check or watch. Show only its name, id or type,
     // because the other fields may contain tokens and passwords.
-    Value => Map, |it| ["name", "id", "type"].iter().find_map(|key| it.get(key));
+    Value => Map, |value| ["name", "id", "type"].iter().find_map(|key| value.get(key));
 }
 
 impl<T: Field> Field for Option<T> {

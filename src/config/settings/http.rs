@@ -34,7 +34,8 @@ settings! {
 
     /// Networks whose clients may write through the API, such as 127.0.0.0/8. Other clients, and
     /// those of unix sockets, may only read. By default, all clients may write.
-    "http_config.allow_write_http_from" => http.allow_write_from = |it| it.list(parse_network),
+    "http_config.allow_write_http_from" => http.allow_write_from =
+        |reader| reader.list(parse_network),
         flag("allow-write-http-from"), weaker_if_empty;
 
     /// Host names under which a browser may use an API that needs no token, through a proxy on this

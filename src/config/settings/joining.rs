@@ -61,7 +61,7 @@ settings! {
 
     /// The only networks whose agents may join, such as 10.0.0.0/8. By default, an agent without
     /// credentials admits private networks, the members, and the machines that it is told to join.
-    "serf_lan_allowed_cidrs" => gossip_lan.allowed = |it| it.list(parse_network),
+    "serf_lan_allowed_cidrs" => gossip_lan.allowed = |reader| reader.list(parse_network),
         flag("serf-lan-allowed-cidrs"), weaker_if_empty;
 
     /// Neither read nor write the keyring in the data directory. A restart then undoes the changes

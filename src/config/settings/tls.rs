@@ -85,7 +85,7 @@ settings! {
     "tls.https.key_file" => tls.https.key_file, reloaded, needs(&[HTTPS_PORT]);
 
     /// Overrides tls.defaults.tls_min_version for the HTTPS API.
-    "tls.https.tls_min_version" => tls.https.min_version = |it| it.parse(min_version),
+    "tls.https.tls_min_version" => tls.https.min_version = |reader| reader.parse(min_version),
         reloaded, weaker_if_empty, needs(&[HTTPS_PORT]);
 
     /// Accept only API clients with a certificate signed by the CA. Defaults to

@@ -19,7 +19,7 @@ settings! {
     /// Quorate does not listen on this port, which Consul uses for WAN gossip. If a WAN join
     /// address has this port or no port, Quorate connects to ports.server instead. Set -1 or 0 to close
     /// this server to other datacenters.
-    "ports.serf_wan" => wan.port = |it| Some(u16::try_from(it.value()?.to_i128()?).ok().filter(|port| *port > 0)),
+    "ports.serf_wan" => wan.port = port,
         flag("serf-wan-port"), default("8302"),
         show(|c| json!(c.wan.port.map_or(-1, i32::from)));
 
@@ -40,7 +40,7 @@ settings! {
         default("72h");
 
     /// Like serf_lan_allowed_cidrs, for the servers of other datacenters.
-    "serf_wan_allowed_cidrs" => wan.allowed = |it| it.list(parse_network),
+    "serf_wan_allowed_cidrs" => wan.allowed = |reader| reader.list(parse_network),
         flag("serf-wan-allowed-cidrs"), weaker_if_empty;
 
     /// In HTTP and DNS, show the wan addresses of nodes and services in other datacenters.
@@ -87,4 +87,10 @@ fn expand(it: &mut Reader<'_>, text: &str) -> Result<Vec<String>, String> {
         Err(error) => Err(format!("it {}", error.why)),
     };
     expanded.split_whitespace().map(checked).collect()
+}
+
+/// Reads `ports.serf_wan`. A number that is no port, such as -1, turns the link off.
+fn port(reader: &mut Reader<'_>) -> Option<u16> {
+    let number = u16::try_from(reader.value()?.to_i128()?).ok();
+    number.filter(|port| *port > 0)
 }

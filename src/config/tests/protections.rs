@@ -13,7 +13,10 @@ fn server_refuses_half_a_protection() {
         (allow_tls, "only ACLs can protect the data"),
     ] {
         let errors = mistakes(&[&SERVER[..], &["--hcl", settings]].concat());
-        assert!(errors.iter().any(|it| it.contains(words)), "{errors:?}");
+        assert!(
+            errors.iter().any(|error| error.contains(words)),
+            "{errors:?}"
+        );
     }
     config(&["--hcl=acl { enabled = true }"]);
     config(&[
