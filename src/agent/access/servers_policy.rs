@@ -44,12 +44,13 @@ pub(crate) async fn follow(
     let (mut servers, mut reason) = (gossip.watch_servers(), peers.reason());
     let mut asked = Vec::new();
     while reason
-        .wait_for(|it| matches!(it, Some(Ok(server)) if server.has_leader()))
+        .wait_for(|answer| matches!(answer, Some(Ok(server)) if server.has_leader()))
         .await
         .is_ok()
     {
         let members = Arc::clone(&servers.borrow_and_update());
-        let runs = alive_servers(&members).map(|(it, _)| (it.says.node_id, it.says.generation));
+        let runs = alive_servers(&members)
+            .map(|(server, _)| (server.says.node_id, server.says.generation));
         let runs: Vec<_> = runs.collect();
         if runs != asked {
             sleep(SPREAD.at(peers.fleet()).mul_f64(rand::random())).await;

@@ -71,7 +71,7 @@ fn read(dir: &DataDir) -> Result<Overrides, DataDirError> {
         return Ok(Overrides::new());
     };
     let damaged = || DataDirError::Damaged {
-        path: dir.path().map_or_default(|it| it.join(FILE)),
+        path: dir.path().map_or_default(|dir| dir.join(FILE)),
         why: "it is not a JSON object of the agent's tokens",
     };
     let stored: Overrides =

@@ -77,11 +77,12 @@ impl Tokens {
     ) -> Result<Self, DataDirError> {
         let mut overrides = Overrides::new();
         if config.persists_tokens != Some(false) {
-            let (it, outlast_edits) = (config.tokens.clone(), config.persists_tokens == Some(true));
+            let (own, outlast_edits) =
+                (config.tokens.clone(), config.persists_tokens == Some(true));
             let has_usable =
-                it.default.is_some() || it.dns.is_some() || it.agent_recovery.is_some();
+                own.default.is_some() || own.dns.is_some() || own.agent_recovery.is_some();
             overrides = match dir
-                .work(move |dir| stored::load(dir, &it, outlast_edits))
+                .work(move |dir| stored::load(dir, &own, outlast_edits))
                 .await
             {
                 Err(error) if has_usable => return Err(error),
@@ -109,7 +110,7 @@ impl Tokens {
             services,
         };
         tokens.change(|_| {});
-        if config.enabled || inherited.is_some_and(|it| it.policy.is_some()) {
+        if config.enabled || inherited.is_some_and(|inherited| inherited.policy.is_some()) {
             tokens.provide_recovery().await;
         }
         Ok(tokens)

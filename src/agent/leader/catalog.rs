@@ -46,8 +46,8 @@ impl Catalog {
         let (kept_out, admitted): (Vec<Member>, Vec<Member>) = members
             .iter()
             .cloned()
-            .partition(|it| it.status == MemberStatus::Alive && !admits(it));
-        let mut waiting: Vec<_> = kept_out.iter().map(|it| it.says.node_id).collect();
+            .partition(|member| member.status == MemberStatus::Alive && !admits(member));
+        let mut waiting: Vec<_> = kept_out.iter().map(|member| member.says.node_id).collect();
         let mut is_gone = |node| {
             let is_gone = is_gone(node);
             waiting.extend((!is_gone).then_some(node));

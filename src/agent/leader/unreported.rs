@@ -49,9 +49,14 @@ impl Unreported {
         };
         let own = critical
             .iter()
-            .filter(|it| it.check.id.starts_with(CHECK_PREFIX));
+            .filter(|entry| entry.check.id.starts_with(CHECK_PREFIX));
         let marked: BTreeSet<Marked> = own
-            .map(|it| (it.node.to_ascii_lowercase(), it.check.service_id.clone()))
+            .map(|entry| {
+                (
+                    entry.node.to_ascii_lowercase(),
+                    entry.check.service_id.clone(),
+                )
+            })
             .collect();
         Self {
             alive_since: BTreeMap::new(),
@@ -77,14 +82,14 @@ impl Unreported {
         // The check of a failed member stays, because its `serfHealth` may not be critical yet.
         let has_failed = |node: &str| {
             let member = state.node_id(node).and_then(|id| roster.get(id));
-            member.is_some_and(|it| it.status == MemberStatus::Failed)
+            member.is_some_and(|member| member.status == MemberStatus::Failed)
         };
         let (kept, over): (Vec<_>, Vec<_>) = (self.marked.iter().cloned())
-            .partition(|it| wanted.contains_key(it) || has_failed(&it.0));
+            .partition(|mark| wanted.contains_key(mark) || has_failed(&mark.0));
         let is_there = |(node, service): &Marked| state.health(node, &check_id(service)).is_some();
         let marked = wanted.keys().cloned().chain(kept).collect();
-        wanted.retain(|it, _| !is_there(it));
-        let removals = over.iter().filter(|it| is_there(it)).map(removal);
+        wanted.retain(|mark, _| !is_there(mark));
+        let removals = over.iter().filter(|mark| is_there(mark)).map(removal);
         let commands: Vec<_> = wanted.values().map(registration).chain(removals).collect();
         self.marked.extend(wanted.into_keys());
         for command in commands {
@@ -106,7 +111,10 @@ impl Unreported {
         let (now, before) = (Instant::now(), std::mem::take(&mut self.alive_since));
         let grace = GRACE.max(REPORT_INTERVAL.at(roster.alive()) * 5 / 2);
         let (mut late, mut clients) = (BTreeSet::new(), 0);
-        for member in roster.iter().filter(|it| it.status == MemberStatus::Alive) {
+        for member in roster
+            .iter()
+            .filter(|member| member.status == MemberStatus::Alive)
+        {
             let id = member.says.node_id;
             let since = before.get(&id).copied().unwrap_or(now);
             self.alive_since.insert(id, since);
@@ -137,10 +145,12 @@ fn withheld(state: &State, late: &BTreeSet<String>) -> BTreeMap<Marked, Instance
                 _ => Vec::new(),
             },
         );
-    let mut names: BTreeSet<String> = services.map(|it| it.service.name.to_lowercase()).collect();
+    let mut names: BTreeSet<String> = services
+        .map(|entry| entry.service.name.to_lowercase())
+        .collect();
     // The leader itself knows whether a server works.
     names.remove(super::member_nodes::CONSUL);
-    let node = |it: &Instance| it.node.info.name.as_str().to_ascii_lowercase();
+    let node = |instance: &Instance| instance.node.info.name.as_str().to_ascii_lowercase();
     let mut withheld = BTreeMap::new();
     for service in names {
         let Answer::Instances(all) = state.answer(&Query::Instances {
@@ -148,14 +158,19 @@ fn withheld(state: &State, late: &BTreeSet<String>) -> BTreeMap<Marked, Instance
         }) else {
             continue;
         };
-        let (unknown, known): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|it| late.contains(&node(it)));
-        if known.iter().any(|it| it.health() != Health::Critical) {
-            withheld.extend(
-                unknown
-                    .into_iter()
-                    .map(|it| ((node(&it), it.service.service.id.clone()), it)),
-            );
+        let (unknown, known): (Vec<_>, Vec<_>) = all
+            .into_iter()
+            .partition(|instance| late.contains(&node(instance)));
+        if known
+            .iter()
+            .any(|instance| instance.health() != Health::Critical)
+        {
+            withheld.extend(unknown.into_iter().map(|instance| {
+                (
+                    (node(&instance), instance.service.service.id.clone()),
+                    instance,
+                )
+            }));
         }
     }
     withheld

@@ -273,7 +273,7 @@ pub(super) fn join(
         joiner: components.joiner.clone(),
         gossip: components.gossip.clone(),
         raft: components.raft().cloned(),
-        admission: (components.server.as_ref()).map(|it| Arc::clone(&it.admission)),
+        admission: (components.server.as_ref()).map(|server| Arc::clone(&server.admission)),
         raft_view: components.raft_view.clone(),
         membership: Arc::clone(&components.membership),
         dir: components.dir.clone(),

@@ -140,13 +140,17 @@ pub(crate) async fn restore(gossip: &Gossip, key: Key) -> Result<(), String> {
     let clients = async |members: Vec<Arc<Announcement>>| {
         members
             .iter()
-            .filter(|it| it.server().is_none())
-            .map(|it| it.name.to_string())
+            .filter(|member| member.server().is_none())
+            .map(|member| member.name.to_string())
             .collect()
     };
     for change in changes.into_iter().chain(others).collect::<Vec<_>>() {
         let report = gossip.keyring(Some(change), clients).await;
-        if let Some(error) = report.members.into_iter().find_map(|it| it.keys.err()) {
+        if let Some(error) = report
+            .members
+            .into_iter()
+            .find_map(|member| member.keys.err())
+        {
             return Err(error);
         }
     }

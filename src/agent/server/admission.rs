@@ -76,21 +76,21 @@ impl ServerAdmission {
 
     /// The admitted servers; `None` if all are admitted.
     pub(crate) fn admitted(&self) -> Option<BTreeSet<NodeId>> {
-        let it = &self.inputs;
-        let is_enforced = it.denies && it.tls.lets_plain_be_server();
-        it.admitted.enforce(is_enforced);
+        let inputs = &self.inputs;
+        let is_enforced = inputs.denies && inputs.tls.lets_plain_be_server();
+        inputs.admitted.enforce(is_enforced);
         if !is_enforced {
             return None;
         }
-        let (members, own) = (it.gossip.servers(), it.gossip.own());
-        let evidence = it.evidence.borrow();
+        let (members, own) = (inputs.gossip.servers(), inputs.gossip.own());
+        let evidence = inputs.evidence.borrow();
         let founds_alone = own.server().map(expectation) == Some(Expectation::Servers(1));
         // The others were told to join this one, which has nothing to go by and no data yet.
         let awaits_founders = own.cluster.is_none()
             && !founds_alone
             && evidence.is_first_round_over
             && evidence.listed.is_empty()
-            && !it.has_provider
+            && !inputs.has_provider
             && !self.has_named_one.load(Ordering::Relaxed);
         let named = alive_servers(&members).filter(|(member, _)| {
             awaits_founders
@@ -98,12 +98,15 @@ impl ServerAdmission {
                 || evidence.listed.contains(&member.says.gossip_addr)
                 || own.cluster.is_some() && member.says.cluster == own.cluster
         });
-        it.admitted
+        inputs
+            .admitted
             .add(named.map(|(member, _)| member.says.node_id));
         drop(evidence);
-        let peers = it.raft.status().peers;
-        it.admitted.add(peers.iter().map(|it| it.peer.node_id));
-        it.admitted.all()
+        let peers = inputs.raft.status().peers;
+        inputs
+            .admitted
+            .add(peers.iter().map(|entry| entry.peer.node_id));
+        inputs.admitted.all()
     }
 
     /// Tells whether a member may get the data and a vote, if it is a server.
@@ -190,7 +193,8 @@ impl ServerAdmission {
         loop {
             if !self.kept_out().is_empty() {
                 let admitted = self.admitted().unwrap_or_default();
-                let others = recent_servers(gossip, |it| admitted.contains(&it.says.node_id));
+                let others =
+                    recent_servers(gossip, |server| admitted.contains(&server.says.node_id));
                 self.inputs.admitted.add(admitted_by(&others, pool).await);
             }
             let is_kept_out = self.ask_whether_kept_out().await;
@@ -217,11 +221,11 @@ impl ServerAdmission {
         }
         let has_cluster = self.inputs.gossip.own().cluster.is_some();
         let mut kept_out = self.kept_out();
-        kept_out.retain(|it| has_cluster || it.says.cluster.is_none());
+        kept_out.retain(|server| has_cluster || server.says.cluster.is_none());
         let first = kept_out.first()?.says.gossip_addr;
         let names = kept_out
             .iter()
-            .map(|it| format!("{} ({})", it.says.name, it.says.gossip_addr));
+            .map(|server| format!("{} ({})", server.says.name, server.says.gossip_addr));
         let advice = if self.inputs.gossip.trust().forbids(first.ip()) {
             "Add its network to `serf_lan_allowed_cidrs` on all agents, if it is yours.".to_owned()
         } else {
@@ -279,7 +283,11 @@ async fn admitted_by(servers: &[SocketAddr], pool: &Pool) -> Vec<NodeId> {
 
 fn servers_among(gossip: &Gossip, members: &[NodeId]) -> Vec<NodeId> {
     let roster = gossip.roster();
-    let is_server = |id: &NodeId| roster.get(*id).is_some_and(|it| it.says.server().is_some());
+    let is_server = |id: &NodeId| {
+        roster
+            .get(*id)
+            .is_some_and(|member| member.says.server().is_some())
+    };
     members.iter().copied().filter(is_server).collect()
 }
 
@@ -287,12 +295,12 @@ fn servers_among(gossip: &Gossip, members: &[NodeId]) -> Vec<NodeId> {
 fn recent_servers(gossip: &Gossip, wanted: impl Fn(&Member) -> bool) -> Vec<SocketAddr> {
     let members = gossip.servers();
     let others = other_servers(&members, gossip.own().node_id);
-    let recent = others.filter(|it| !upgrade::is_before(V0_9, it) && wanted(it));
+    let recent = others.filter(|server| !upgrade::is_before(V0_9, server) && wanted(server));
     recent
-        .filter_map(|it| Some(it.says.server()?.rpc_addr))
+        .filter_map(|server| Some(server.says.server()?.rpc_addr))
         .collect()
 }
 
 fn cluster_servers(gossip: &Gossip) -> Vec<SocketAddr> {
-    recent_servers(gossip, |it| it.says.cluster.is_some())
+    recent_servers(gossip, |server| server.says.cluster.is_some())
 }

@@ -141,10 +141,9 @@ impl Settings {
             return Err(format!("{}; any other change is applied", unusable.line));
         }
         let warning = warnings.remove(&WarningCode::RestartNeeded);
-        warning.map_or(Ok(()), |it| {
+        warning.map_or(Ok(()), |Warning { line, .. }| {
             Err(format!(
-                "{}, so restart the agent; any other change is applied",
-                it.line
+                "{line}, so restart the agent; any other change is applied"
             ))
         })
     }

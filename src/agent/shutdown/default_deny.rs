@@ -67,9 +67,9 @@ async fn compare_policies(components: &Components) -> Option<()> {
 async fn hand_over(components: &Components) -> Option<()> {
     let (raft, guard) = (components.raft()?, components.router.local()?.guard());
     let status = Some(raft.status()).filter(Status::is_leader)?;
-    let to = status.voters().find(|it| {
-        it.last_answer.is_some_and(|ago| ago < TICK)
-            && guard.is_enforced_at(it.peer.node_id) == Some(true)
+    let to = status.voters().find(|voter| {
+        voter.last_answer.is_some_and(|ago| ago < TICK)
+            && guard.is_enforced_at(voter.peer.node_id) == Some(true)
     })?;
     warn!(target: "agent.acl", to = to.peer.name,
         "handing leadership over: the cluster denies by default, but this server enforces no ACLs");

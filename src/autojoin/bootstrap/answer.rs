@@ -124,7 +124,8 @@ fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     if is_named != proposal.has(own.raft_id) || proposal.ballot.proposer == own.raft_id {
         return Some(No::OtherDisk);
     }
-    if !knows_proposer(view, proposal) || !proposal.members.iter().all(|it| view.admits(it)) {
+    if !knows_proposer(view, proposal) || !proposal.members.iter().all(|member| view.admits(member))
+    {
         return Some(No::Stranger);
     }
     (!view.ledger.has_room(proposal.ballot.proposer, true)).then_some(No::Full)

@@ -95,7 +95,10 @@ mod tests {
             let members = [blank.clone(), server(2, "member", status)];
             let mut table = Table::default();
             table.set_members(&members, NodeId::new(9), Duration::ZERO, |_| 0);
-            let addresses: Vec<_> = table.servers().map(|it| it.addr.to_string()).collect();
+            let addresses: Vec<_> = table
+                .servers()
+                .map(|probe| probe.addr.to_string())
+                .collect();
             assert_eq!(addresses, [format!("192.0.2.{asked}:8300")]);
         }
     }

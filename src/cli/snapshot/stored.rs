@@ -239,7 +239,10 @@ fn only<'a>(
     place: &Location,
     wanted: Option<&str>,
 ) -> Result<&'a str, Failure> {
-    let folders: BTreeSet<_> = found.iter().filter_map(|it| Some(split(it)?.0)).collect();
+    let folders: BTreeSet<_> = found
+        .iter()
+        .filter_map(|path| Some(split(path)?.0))
+        .collect();
     match found {
         [only] => Ok(only),
         _ if folders.len() > 1 => Err(Failure::new(format!(
@@ -247,11 +250,11 @@ fn only<'a>(
             short_list(
                 folders
                     .iter()
-                    .map(|it| place.below(it.trim_end_matches('/')))
+                    .map(|folder| place.below(folder.trim_end_matches('/')))
             )
         ))),
         [] => {
-            let whose = wanted.map_or_default(|it| format!(" of datacenter {it}"));
+            let whose = wanted.map_or_default(|name| format!(" of datacenter {name}"));
             Err(Failure::new(format!("Error: {place} has no backup{whose}")))
         }
         _ => Err(Failure::new(format!(

@@ -228,7 +228,7 @@ impl ServerPort {
         caller.may_be_server
             && peers
                 .iter()
-                .any(|it| it.peer.node_id == caller.remote.party.node_id)
+                .any(|entry| entry.peer.node_id == caller.remote.party.node_id)
     }
 
     /// Refuses a caller whose address is not admitted. A certificate stands in for a private address.

@@ -290,7 +290,7 @@ impl Datacenters {
                     .filter(|it| it.silent_hours.is_none())
                     .map(|it| it.name)
                     .collect(),
-                None => known.take().map_or_default(|it| it.reaches),
+                None => known.take().map_or_default(|neighbour| neighbour.reaches),
             };
             *known = Some(Neighbour {
                 addr: welcome.claim.addr,
