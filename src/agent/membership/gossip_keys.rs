@@ -124,18 +124,22 @@ pub(crate) fn outranks(offer: &KeyOffer, own: Option<ClusterId>) -> bool {
     offer.cluster.is_some() && (own.is_none() || own == offer.cluster && offer.alive > 1)
 }
 
+/// The changes after which `key` is the only one of members that have the keys `current`.
+pub(crate) fn changes_to_only(key: &Key, current: Option<&Keys>) -> Vec<KeyChange> {
+    let mut changes = vec![KeyChange::Install(key.clone()), KeyChange::Use(key.clone())];
+    for old in current.into_iter().flat_map(Keys::all) {
+        changes.extend((old != key).then(|| KeyChange::Remove(old.clone())));
+    }
+    changes
+}
+
 /// Makes the key of a backup the only one of a new cluster, which has begun with that of the secret
 /// file. The lost cluster may have retired that key.
 pub(crate) async fn restore(gossip: &Gossip, key: Key) -> Result<(), String> {
-    let Some(own) = gossip.keys().filter(|it| it.all().any(|it| *it != key)) else {
+    let has_others = |keys: &Keys| keys.all().any(|other| *other != key);
+    let Some(own) = gossip.keys().filter(has_others) else {
         return Ok(());
     };
-    let others = own
-        .all()
-        .filter(|it| **it != key)
-        .cloned()
-        .map(KeyChange::Remove);
-    let changes = [KeyChange::Install(key.clone()), KeyChange::Use(key.clone())];
     // Clients fetch the keys that they lack.
     let clients = async |members: Vec<Arc<Announcement>>| {
         members
@@ -144,7 +148,7 @@ pub(crate) async fn restore(gossip: &Gossip, key: Key) -> Result<(), String> {
             .map(|member| member.name.to_string())
             .collect()
     };
-    for change in changes.into_iter().chain(others).collect::<Vec<_>>() {
+    for change in changes_to_only(&key, Some(&own)) {
         let report = gossip.keyring(Some(change), clients).await;
         if let Some(error) = report
             .members

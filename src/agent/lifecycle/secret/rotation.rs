@@ -9,13 +9,14 @@ use quorate_api::{ApiCaller, NodeError};
 use quorate_base::tls::{ClusterSecret, Stage};
 use quorate_base::types::{Warning, WarningCode, chain, short_list};
 use quorate_enrol::{Chore, Status};
-use quorate_gossip::{Key, KeyChange, Keys};
+use quorate_gossip::Key;
 use quorate_http::Node as _;
 use quorate_raft::Freshness;
 use quorate_server::serve::local::Local;
 
 use super::source::Source;
 use crate::components::Components;
+use crate::membership::gossip_keys::changes_to_only;
 use crate::node::AgentNode;
 
 /// How often a server looks at its file and at the other servers during a rotation.
@@ -151,10 +152,7 @@ async fn replace_gossip_key(
     file: &ClusterSecret,
 ) -> Result<(), String> {
     let key = Key::new(&file.active.gossip_key_bytes()).map_err(|error| error.to_string())?;
-    let mut changes = vec![KeyChange::Install(key.clone()), KeyChange::Use(key.clone())];
-    for old in components.gossip.keys().iter().flat_map(Keys::all) {
-        changes.extend((*old != key).then(|| KeyChange::Remove(old.clone())));
-    }
+    let changes = changes_to_only(&key, components.gossip.keys().as_ref());
     let caller = ApiCaller {
         token: local.guard().management_token(),
         ..ApiCaller::default()
