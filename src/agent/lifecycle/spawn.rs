@@ -30,7 +30,6 @@ use crate::server::lost_writes::LostWrites;
 use crate::server::{addresses, rejoin_age};
 use crate::settings::{auto_reload, changed_files};
 use crate::shutdown::{corrected_sources, default_deny, duplicate, generation, removal};
-use crate::status::Publisher;
 use crate::tasks::Tasks;
 use crate::warnings::{acl, clocks};
 use crate::{catalog, restore, warnings, why};
@@ -201,15 +200,10 @@ fn datacenters(components: &Components, tasks: &Tasks, table: Arc<Datacenters>) 
 }
 
 /// Starts the tasks that determine whether the agent is ready, and that raise and report warnings.
-pub(super) fn why(
-    components: &Arc<Components>,
-    tasks: &Tasks,
-    publisher: Publisher,
-    reader: Reader,
-) {
+pub(super) fn why(components: &Arc<Components>, tasks: &Tasks, reader: Reader) {
     tasks.spawn("monitor", warnings::run(Arc::clone(components), reader));
     tasks.spawn("reporter", warnings::reporter::run(Arc::clone(components)));
-    tasks.spawn("why", why::run(Arc::clone(components), publisher));
+    tasks.spawn("why", why::run(Arc::clone(components)));
 }
 
 /// Starts the tasks that keep the rates up to date.

@@ -145,7 +145,7 @@ async fn start(
     unless_disk_full(write_pid(&config), config.mode)?;
 
     let (source_statuses, seen_sources) = watch::channel(sources.initial_status());
-    let (why, publisher) = Why::new(seen_sources, base.host.now_ms());
+    let why = Why::new(seen_sources, base.host.now_ms());
     warn_of_settings(&config, &base, stored.is_some(), &why.warnings).await;
     let local = server.as_ref().map(|server| &server.local);
     let (settings, reload_requests) = Settings::new(
@@ -252,7 +252,7 @@ async fn start(
         None => spawn::client(&components, &tasks, prober),
     }
     spawn::common(&components, &tasks);
-    spawn::why(&components, &tasks, publisher, reader.clone());
+    spawn::why(&components, &tasks, reader.clone());
     let queries = sources.queries().cloned().collect();
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&components, &tasks, sources, evidence, source_statuses);

@@ -91,18 +91,17 @@ impl Manager {
             return std::future::pending().await;
         }
         tokio::join!(
-            self.report_status(why.clone()),
+            self.report_status(&why),
             self.ping_watchdog(&why),
             self.resend()
         );
     }
 
-    #[expect(clippy::infinite_loop, reason = "the main loop drops it")]
-    async fn report_status(&self, mut why: Why) {
-        why.mark();
-        loop {
+    async fn report_status(&self, why: &Why) {
+        let mut changes = why.watch();
+        changes.mark_changed();
+        while changes.changed().await.is_ok() {
             self.notify(format!("STATUS={}", one_line(&why.report().line())));
-            why.changed().await;
         }
     }
 
@@ -223,7 +222,6 @@ mod tests {
     use quorate_base::types::Reason;
 
     use super::*;
-    use crate::status::Publisher;
 
     /// A manager at a path in `dir`, and the socket that receives its messages.
     fn manager(dir: &std::path::Path, more: &[(&str, &str)]) -> (Manager, UnixDatagram) {
@@ -249,7 +247,7 @@ mod tests {
         all
     }
 
-    fn why() -> (Why, Publisher) {
+    fn why() -> Why {
         let (_statuses, seen) = tokio::sync::watch::channel(Vec::new());
         Why::new(seen, 0)
     }
@@ -258,19 +256,19 @@ mod tests {
     async fn ready_is_sent_before_serving_and_status_has_reason() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[]);
-        let (why, publisher) = why();
+        let why = why();
         manager.started();
         assert_eq!(received(&at), ["READY=1"]);
         let telling = async {
             for reason in [Reason::NoLeader, Reason::Ready, Reason::QuorumLost] {
-                publisher.publish(Readiness::plain(reason), false, 0);
+                why.publish(Readiness::plain(reason), false, 0);
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
         tokio::select! {
             biased;
             () = telling => {}
-            () = manager.keep_updated(why) => {}
+            () = manager.keep_updated(why.clone()) => {}
         }
         manager.stopping("leaving:\nthe agent is on its way out");
         let status = |reason: Reason| format!("STATUS={reason}: {}", reason.prose());
@@ -306,14 +304,14 @@ mod tests {
     async fn queued_notifications_are_resent_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[]);
-        let (why, publisher) = why();
+        let why = why();
         // Fill the queue of the socket.
         while manager.send("STATUS=noise") {}
         manager.started();
         manager.reloading();
         manager.reloaded();
         let updating = async {
-            publisher.publish(Readiness::plain(Reason::NoLeader), false, 0);
+            why.publish(Readiness::plain(Reason::NoLeader), false, 0);
             tokio::time::sleep(RESEND_DELAY * 3).await;
             let noise = received(&at);
             assert!(noise.iter().all(|message| message == "STATUS=noise"));
@@ -322,7 +320,7 @@ mod tests {
         };
         let sent = tokio::select! {
             sent = updating => sent,
-            () = manager.keep_updated(why) => unreachable!(),
+            () = manager.keep_updated(why.clone()) => unreachable!(),
         };
         let kinds: Vec<&str> = sent
             .iter()
@@ -335,12 +333,12 @@ mod tests {
     async fn watchdog_stops_when_main_loop_hangs() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[("WATCHDOG_USEC", "2000000")]);
-        let (why, publisher) = why();
+        let why = why();
         let fed = |at: &UnixDatagram| received(at).iter().filter(|w| *w == "WATCHDOG=1").count();
         let turning = async {
             let mut while_turning = 0;
             for _ in 0..20 {
-                publisher.publish(Readiness::plain(Reason::NoLeader), false, 0);
+                why.publish(Readiness::plain(Reason::NoLeader), false, 0);
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 while_turning += fed(&at);
             }
@@ -351,7 +349,7 @@ mod tests {
             (while_turning, fed(&at))
         };
         tokio::select! {
-            () = manager.keep_updated(why) => {}
+            () = manager.keep_updated(why.clone()) => {}
             (while_turning, after) = turning => {
                 assert!((19..=21).contains(&while_turning), "{while_turning}");
                 assert_eq!(after, 0);

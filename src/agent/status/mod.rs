@@ -32,71 +32,55 @@ pub(crate) struct Published {
     is_formed: bool,
 }
 
+/// The last readiness status that was logged, and when.
+type Logged = (Readiness, Instant);
+
 /// A handle to the agent's readiness status: whether it is ready, and if not, why. Clones share the
 /// status.
 #[derive(Debug, Clone)]
 pub(crate) struct Why {
-    shown: watch::Receiver<Published>,
+    shown: watch::Sender<Published>,
     pub(crate) source_statuses: watch::Receiver<Vec<SourceStatus>>,
-    heartbeat: watch::Receiver<Instant>,
+    heartbeat: watch::Sender<Instant>,
     /// The progress messages so far of a graceful leave or shutdown; `None` until the leave or
     /// shutdown begins.
-    pub(crate) leaving: Arc<watch::Sender<Option<Vec<String>>>>,
+    pub(crate) leaving: watch::Sender<Option<Vec<String>>>,
     /// Set if this server was removed from its cluster.
-    pub(crate) removed: Arc<watch::Sender<Option<Readiness>>>,
+    pub(crate) removed: watch::Sender<Option<Readiness>>,
     pub(crate) warnings: Warnings,
     pub(crate) left: Departures,
     /// The checks that have not passed.
     pub(crate) findings: watch::Sender<Vec<Finding>>,
     /// What other servers have just reported about themselves, by name.
     pub(crate) reported: watch::Sender<BTreeMap<String, Readiness>>,
-}
-
-/// The sending side of [`Why`], owned by the readiness loop.
-#[derive(Debug)]
-pub(crate) struct Publisher {
-    shown: watch::Sender<Published>,
-    heartbeat: watch::Sender<Instant>,
-    findings: watch::Receiver<Vec<Finding>>,
-    /// The last readiness status that was logged, and when; `None` if none has been logged yet.
-    logged: Mutex<Option<(Readiness, Instant)>>,
+    /// `None` if no readiness status has been logged yet.
+    logged: Arc<Mutex<Option<Logged>>>,
     /// Whether the current reason has yet to be logged as a warning, with its advice.
-    was_settling: AtomicBool,
+    was_settling: Arc<AtomicBool>,
 }
 
 impl Why {
     /// Creates the readiness status, initially `Starting`. `now_ms` is the current wall-clock time.
-    pub(crate) fn new(
-        source_statuses: watch::Receiver<Vec<SourceStatus>>,
-        now_ms: u64,
-    ) -> (Self, Publisher) {
-        let (shown, seen) = watch::channel(Published {
+    pub(crate) fn new(source_statuses: watch::Receiver<Vec<SourceStatus>>, now_ms: u64) -> Self {
+        let shown = watch::Sender::new(Published {
             said: Readiness::plain(Reason::Starting),
             since: Instant::now(),
             since_ms: now_ms,
             is_formed: false,
         });
-        let (heartbeat, last_heartbeat) = watch::channel(Instant::now());
-        let why = Self {
-            shown: seen,
+        Self {
+            shown,
             source_statuses,
-            heartbeat: last_heartbeat,
-            leaving: Arc::new(watch::Sender::new(None)),
-            removed: Arc::new(watch::Sender::new(None)),
+            heartbeat: watch::Sender::new(Instant::now()),
+            leaving: watch::Sender::default(),
+            removed: watch::Sender::default(),
             warnings: Warnings::default(),
             left: Departures::default(),
             findings: watch::Sender::default(),
             reported: watch::Sender::default(),
-        };
-        let logged = Mutex::new(None);
-        let publisher = Publisher {
-            shown,
-            heartbeat,
-            findings: why.findings.subscribe(),
-            logged,
-            was_settling: AtomicBool::new(false),
-        };
-        (why, publisher)
+            logged: Arc::default(),
+            was_settling: Arc::default(),
+        }
     }
 
     /// Reports that the agent is stopping or leaving.
@@ -112,7 +96,7 @@ impl Why {
     /// removal, with a timeout in case the readiness loop hangs.
     pub(crate) async fn remove(&self, said: Readiness) {
         self.removed.send_replace(Some(said));
-        let mut shown = self.shown.clone();
+        let mut shown = self.watch();
         let published = shown.wait_for(|shown| shown.said.reason == Reason::Removed);
         let _published_or_hung = timeout(LIVE_WITHIN, published).await;
     }
@@ -156,8 +140,7 @@ impl Why {
 
     /// Waits until the agent's readiness, a warning or the status of a `retry_join` entry changes.
     pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
-        let (mut shown, mut source_statuses) = (self.shown.clone(), self.source_statuses.clone());
-        shown.mark_unchanged();
+        let (mut shown, mut source_statuses) = (self.watch(), self.source_statuses.clone());
         source_statuses.mark_unchanged();
         let mut warnings = self.warnings.watch();
         let mut findings = self.findings.subscribe();
@@ -186,20 +169,12 @@ impl Why {
         self.heartbeat.borrow().elapsed() < LIVE_WITHIN
     }
 
-    /// Marks the current readiness status as seen, so that `changed` waits for the next one.
-    pub(crate) fn mark(&mut self) {
-        self.shown.mark_unchanged();
+    /// Subscribes to changes of the code, the message, and whether there is a cluster.
+    pub(crate) fn watch(&self) -> watch::Receiver<Published> {
+        self.shown.subscribe()
     }
 
-    /// Waits until the readiness status (its code or its message) has changed since the last call.
-    pub(crate) async fn changed(&mut self) {
-        if self.shown.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    }
-}
-
-impl Publisher {
+    /// Only the readiness loop calls this.
     pub(crate) fn publish(&self, said: Readiness, is_formed: bool, now_ms: u64) {
         self.heartbeat.send_replace(Instant::now());
         let held = match &*self.shown.borrow() {

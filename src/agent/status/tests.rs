@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn why() -> (Why, Publisher) {
+fn why() -> Why {
     let (_sights, seen) = watch::channel(Vec::new());
     Why::new(seen, 0)
 }
@@ -20,7 +20,7 @@ async fn pass(time: Duration) {
 
 #[tokio::test(start_paused = true)]
 async fn reason_time_resets_only_on_new_code() {
-    let (why, publisher) = why();
+    let why = why();
     let second = Duration::from_secs(1);
     let mut seen = Vec::new();
     for (at_ms, reason, line, is_formed) in [
@@ -52,7 +52,7 @@ async fn reason_time_resets_only_on_new_code() {
         ),
     ] {
         pass(second).await;
-        publisher.publish(said(reason, line), is_formed, at_ms);
+        why.publish(said(reason, line), is_formed, at_ms);
         let report = why.report();
         assert_eq!(report.said, said(reason, line));
         assert_eq!(report.is_formed, is_formed);
@@ -71,11 +71,11 @@ async fn reason_time_resets_only_on_new_code() {
 
 #[tokio::test(start_paused = true)]
 async fn subscribers_wake_on_code_line_or_cluster_change() {
-    let (mut why, publisher) = why();
-    let mut hears = |reason, line, is_formed| {
-        why.mark();
-        publisher.publish(said(reason, line), is_formed, 0);
-        futures_util::FutureExt::now_or_never(why.changed()).is_some()
+    let why = why();
+    let hears = |reason, line, is_formed| {
+        let changes = why.watch();
+        why.publish(said(reason, line), is_formed, 0);
+        changes.has_changed().unwrap()
     };
     assert!(hears(Reason::NoLeader, "a", false));
     assert!(!hears(Reason::NoLeader, "a", false));
@@ -86,10 +86,10 @@ async fn subscribers_wake_on_code_line_or_cluster_change() {
 
 #[tokio::test(start_paused = true)]
 async fn liveness_ends_five_seconds_after_last_tick() {
-    let (why, publisher) = why();
+    let why = why();
     for _ in 0..10 {
         pass(Duration::from_secs(4)).await;
-        publisher.publish(Readiness::plain(Reason::NoLeader), false, 0);
+        why.publish(Readiness::plain(Reason::NoLeader), false, 0);
         assert!(why.report().is_live);
     }
     pass(Duration::from_millis(4_999)).await;
@@ -100,8 +100,8 @@ async fn liveness_ends_five_seconds_after_last_tick() {
 
 #[tokio::test(start_paused = true)]
 async fn new_code_is_logged_at_once_and_new_line_is_throttled() {
-    let (_why, publisher) = why();
-    let should_log = |reason, line| publisher.should_log(&said(reason, line));
+    let why = why();
+    let should_log = |reason, line| why.should_log(&said(reason, line));
     assert!(should_log(Reason::NoLeader, "a"));
     assert!(!should_log(Reason::NoLeader, "a"), "nothing new");
     assert!(!should_log(Reason::NoLeader, "b"), "new words so soon");

@@ -24,7 +24,6 @@ use crate::components::Components;
 use crate::join::SourceStatus;
 use crate::peers::ServerReason;
 use crate::server::bootstrap::BootstrapDriver;
-use crate::status::Publisher;
 use crate::tasks::publish;
 use facts::Gatherer;
 pub(crate) use peers::of_servers;
@@ -35,7 +34,7 @@ pub(crate) use peers::of_servers;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs until the agent stops.
-pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
+pub(crate) async fn run(components: Arc<Components>) {
     let warnings = &components.why.warnings;
     let mut gatherer = Gatherer::default();
     let mut arrival = components.raft().cloned().map(arrival::Arrival::new);
@@ -63,7 +62,9 @@ pub(crate) async fn run(components: Arc<Components>, publisher: Publisher) {
         let said = diagnosis.said;
         let is_ready = said.reason == Reason::Ready;
         arrival.take_if(|_| is_ready);
-        publisher.publish(said, facts.cluster.is_some(), components.host.now_ms());
+        components
+            .why
+            .publish(said, facts.cluster.is_some(), components.host.now_ms());
         tokio::select! {
             () = events.next() => {}
             _ = tick.tick(), if is_ready => {}
