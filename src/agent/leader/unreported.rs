@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_api::fleet::REPORT_INTERVAL;
 use quorate_base::log::{info, warn};
-use quorate_base::types::{Check, Health, MemberStatus, NodeId};
+use quorate_base::types::{Check, Health, Member, MemberStatus, NodeId};
 use quorate_gossip::Roster;
 use quorate_raft::Raft;
 use quorate_state::{
@@ -47,17 +47,13 @@ impl Unreported {
             Answer::Checks(all) => all,
             _ => Vec::new(),
         };
-        let own = critical
-            .iter()
-            .filter(|entry| entry.check.id.starts_with(CHECK_PREFIX));
-        let marked: BTreeSet<Marked> = own
-            .map(|entry| {
-                (
-                    entry.node.to_ascii_lowercase(),
-                    entry.check.service_id.clone(),
-                )
-            })
-            .collect();
+        let mut marked = BTreeSet::new();
+        for entry in critical {
+            if entry.check.id.starts_with(CHECK_PREFIX) {
+                let service = entry.check.service_id.clone();
+                marked.insert((entry.node.to_ascii_lowercase(), service));
+            }
+        }
         Self {
             alive_since: BTreeMap::new(),
             inherited: marked.iter().map(|(node, _)| node.clone()).collect(),
@@ -111,10 +107,8 @@ impl Unreported {
         let (now, before) = (Instant::now(), std::mem::take(&mut self.alive_since));
         let grace = GRACE.max(REPORT_INTERVAL.at(roster.alive()) * 5 / 2);
         let (mut late, mut clients) = (BTreeSet::new(), 0);
-        for member in roster
-            .iter()
-            .filter(|member| member.status == MemberStatus::Alive)
-        {
+        let is_alive = |member: &&Member| member.status == MemberStatus::Alive;
+        for member in roster.iter().filter(is_alive) {
             let id = member.says.node_id;
             let since = before.get(&id).copied().unwrap_or(now);
             self.alive_since.insert(id, since);
@@ -145,9 +139,8 @@ fn withheld(state: &State, late: &BTreeSet<String>) -> BTreeMap<Marked, Instance
                 _ => Vec::new(),
             },
         );
-    let mut names: BTreeSet<String> = services
-        .map(|entry| entry.service.name.to_lowercase())
-        .collect();
+    let names = services.map(|entry| entry.service.name.to_lowercase());
+    let mut names: BTreeSet<String> = names.collect();
     // The leader itself knows whether a server works.
     names.remove(super::member_nodes::CONSUL);
     let node = |instance: &Instance| instance.node.info.name.as_str().to_ascii_lowercase();
@@ -158,19 +151,14 @@ fn withheld(state: &State, late: &BTreeSet<String>) -> BTreeMap<Marked, Instance
         }) else {
             continue;
         };
-        let (unknown, known): (Vec<_>, Vec<_>) = all
-            .into_iter()
-            .partition(|instance| late.contains(&node(instance)));
-        if known
-            .iter()
-            .any(|instance| instance.health() != Health::Critical)
-        {
-            withheld.extend(unknown.into_iter().map(|instance| {
-                (
-                    (node(&instance), instance.service.service.id.clone()),
-                    instance,
-                )
-            }));
+        let is_late = |instance: &Instance| late.contains(&node(instance));
+        let is_fit =
+            |instance: &Instance| !is_late(instance) && instance.health() != Health::Critical;
+        if all.iter().any(is_fit) {
+            for instance in all.into_iter().filter(is_late) {
+                let mark = (node(&instance), instance.service.service.id.clone());
+                withheld.insert(mark, instance);
+            }
         }
     }
     withheld

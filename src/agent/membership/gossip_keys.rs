@@ -150,12 +150,8 @@ pub(crate) async fn restore(gossip: &Gossip, key: Key) -> Result<(), String> {
     };
     for change in changes_to_only(&key, Some(&own)) {
         let report = gossip.keyring(Some(change), clients).await;
-        if let Some(error) = report
-            .members
-            .into_iter()
-            .find_map(|member| member.keys.err())
-        {
-            return Err(error);
+        for member in report.members {
+            member.keys?;
         }
     }
     info!(target: "agent", key = %key.fingerprint(), "restored the gossip key");

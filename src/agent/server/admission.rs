@@ -102,10 +102,8 @@ impl ServerAdmission {
             .admitted
             .add(named.map(|(member, _)| member.says.node_id));
         drop(evidence);
-        let peers = inputs.raft.status().peers;
-        inputs
-            .admitted
-            .add(peers.iter().map(|entry| entry.peer.node_id));
+        let peers = inputs.raft.status().peers.into_iter();
+        inputs.admitted.add(peers.map(|entry| entry.peer.node_id));
         inputs.admitted.all()
     }
 
@@ -283,11 +281,8 @@ async fn admitted_by(servers: &[SocketAddr], pool: &Pool) -> Vec<NodeId> {
 
 fn servers_among(gossip: &Gossip, members: &[NodeId]) -> Vec<NodeId> {
     let roster = gossip.roster();
-    let is_server = |id: &NodeId| {
-        roster
-            .get(*id)
-            .is_some_and(|member| member.says.server().is_some())
-    };
+    let role = |id| roster.get(id)?.says.server();
+    let is_server = |id: &NodeId| role(*id).is_some();
     members.iter().copied().filter(is_server).collect()
 }
 
