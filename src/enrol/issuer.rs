@@ -14,9 +14,10 @@ use quorate_base::acl::{ApiCaller, Authorizer, Kind, Object, Secret};
 use quorate_base::host::{Clock, LogLimiter, lock};
 use quorate_base::log::{debug, info, warn};
 use quorate_base::tls::{self, Channel, NodeCertificate, Tls};
-use quorate_base::types::{Announcement, ClusterId, ErrorKind, MemberStatus, RaftId, Warning};
+use quorate_base::types::{Announcement, ClusterId, ErrorKind, RaftId, Warning};
 use quorate_directory::Directory;
 use quorate_gossip::Gossip;
+use quorate_gossip::members::alive_servers;
 use quorate_raft::{Freshness, Raft};
 use quorate_state::enrolment::{Change, GroupMember, Method, NodeCa};
 use quorate_state::{Applied, Command, EnrolmentCommand};
@@ -416,15 +417,14 @@ impl Issuer {
             .as_ref()
             .and_then(|id| state.acls().get(Kind::Token, id));
         let members = self.gossip.servers();
-        let servers = members.iter().filter(|it| it.status == MemberStatus::Alive);
-        let servers = servers.filter(|it| it.says.server().is_some());
+        let servers = alive_servers(&members).map(|(server, _)| server.says.gossip_addr);
         // Without ACLs that deny, `auto_encrypt` admits anyone.
         let gets_secrets = record.method != Method::AutoEncrypt;
         let grant = Grant {
             certificate: certificate.map_err(|error| refused(error.to_string()))?,
             lifetime_ms,
             server_cas: self.tls.server_cas(),
-            servers: servers.map(|it| it.says.gossip_addr).collect(),
+            servers: servers.collect(),
             gossip_keys: self.gossip.keys().filter(|_| gets_secrets),
             token: token
                 .and_then(Object::token)

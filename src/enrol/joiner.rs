@@ -9,8 +9,9 @@ use quorate_base::acl::Secret;
 use quorate_base::host::{boot_id, lock};
 use quorate_base::log::{info, warn};
 use quorate_base::tls::sha256;
-use quorate_base::types::{JoinTokenText, MemberStatus, NodeName, Reason, Warning, WarningCode};
+use quorate_base::types::{JoinTokenText, NodeName, Reason, Warning, WarningCode};
 use quorate_config::ProofKind;
+use quorate_gossip::members::alive_servers;
 use quorate_gossip::{Gossip, Keys};
 use rcgen::KeyPair;
 use tokio::time::Instant;
@@ -210,9 +211,8 @@ impl Joiner {
     /// The server ports of the servers that are alive.
     fn server_addresses(&self) -> Vec<SocketAddr> {
         let members = self.gossip.servers();
-        let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
-        let roles = alive.filter_map(|it| it.says.server());
-        roles.map(|it| it.rpc_addr).collect()
+        let servers = alive_servers(&members);
+        servers.map(|(_, role)| role.rpc_addr).collect()
     }
 
     async fn enrol(&self, servers: Vec<SocketAddr>, purpose: Purpose) -> Result<(), JoinFailure> {

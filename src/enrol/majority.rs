@@ -77,7 +77,10 @@ impl Issuer {
         let all = json!([settings.allow_tokens, rules.collect::<Vec<_>>()]);
         Digests {
             rules: HEXLOWER.encode(&sha256(all.to_string().as_bytes())),
-            secrets: self.tls.secret().map_or_default(|it| it.checksums()),
+            secrets: self
+                .tls
+                .secret()
+                .map_or_default(|secret| secret.checksums()),
         }
     }
 

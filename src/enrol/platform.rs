@@ -47,7 +47,9 @@ impl Issuer {
         let Some(theirs) = theirs.filter(|it| !is_unavailable(it) && self.has_rule_of(it)) else {
             return own;
         };
-        let error = own.err().map_or_default(|it| it.failure.to_string());
+        let error = own
+            .err()
+            .map_or_default(|denial| denial.failure.to_string());
         if lock(&self.refusals)
             .allow(error.clone(), Instant::now())
             .is_some()

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use quorate_api::login::{Claims, Failure, Verifier};
+use quorate_base::log::error;
 use quorate_base::tls::sha256;
 use quorate_base::types::NodeName;
 use quorate_config::{
@@ -101,19 +102,10 @@ impl Rules {
     /// A rule of `secure_join` cannot be used.
     pub fn new(config: &Config) -> Result<Self, String> {
         let settings = &config.enrolment;
-        let intro = settings.auto_config.authorization.clone().and_then(|it| {
-            // Earlier versions ignored the block, so it must not keep a server from starting.
-            let verifier = Verifier::for_enrolment("jwt", &it.jwt).inspect_err(|error| {
-                quorate_base::log::error!(
-                    error,
-                    "auto_config.authorization is invalid and admits nobody"
-                );
-            });
-            Some((Arc::new(verifier.ok()?), it))
-        });
+        let authorization = settings.auto_config.authorization.clone();
         let mut rules = Self {
             groups: Vec::new(),
-            intro,
+            intro: authorization.and_then(with_verifier),
             token_groups: Vec::new(),
         };
         for rule in &settings.secure_join.rules {
@@ -245,6 +237,17 @@ impl Rules {
         (denial.detail, denial.other_name) = (mismatches.join("; ").into(), other_name);
         Err(unavailable.unwrap_or(denial))
     }
+}
+
+/// Earlier versions ignored `auto_config.authorization`, so it must not keep a server from starting.
+fn with_verifier(authorization: Authorization) -> Option<(Arc<Verifier>, Authorization)> {
+    let verifier = Verifier::for_enrolment("jwt", &authorization.jwt).inspect_err(|error| {
+        error!(
+            error,
+            "auto_config.authorization is invalid and admits nobody"
+        );
+    });
+    Some((Arc::new(verifier.ok()?), authorization))
 }
 
 /// Leaves out the signature, of which some algorithms allow several forms.

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use quorate_base::tls::Stage;
 use quorate_base::types::{Health, MemberStatus};
-use quorate_gossip::members::alive;
+use quorate_gossip::members::alive_servers;
 use quorate_state::enrolment::Record;
 use quorate_state::{SERF_HEALTH, State};
 use serde::{Deserialize, Serialize};
@@ -96,10 +96,8 @@ impl Issuer {
         let mut servers: BTreeMap<_, _> = peers
             .map(|row| (row.peer.name, row.peer.rpc_addr))
             .collect();
-        for member in alive(&self.gossip.servers()) {
-            if let Some(role) = member.says.server() {
-                servers.insert(member.says.name.to_string(), role.rpc_addr);
-            }
+        for (member, role) in alive_servers(&self.gossip.servers()) {
+            servers.insert(member.says.name.to_string(), role.rpc_addr);
         }
         let server = |(name, address)| ServerStatus {
             name,

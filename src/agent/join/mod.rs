@@ -175,11 +175,11 @@ impl JoinDriver {
         if inputs.raft.is_none() {
             engine = engine.of_client(!has_no_cluster && sources.is_stored(SourceId(0)));
         }
+        let keeps_out = inputs.admission.as_deref().map(ServerAdmission::keeps_out);
         Self {
             engine,
             memory: StoredAddresses::default(),
-            keeps_out: (inputs.admission.as_ref())
-                .map_or_else(|| watch::channel(false).1, |it| it.keeps_out()),
+            keeps_out: keeps_out.unwrap_or_else(|| watch::channel(false).1),
             files: Files::new(&inputs.lookup, sources.of_files()),
             statuses: sources.initial_status(),
             sources,

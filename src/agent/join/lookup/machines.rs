@@ -24,7 +24,7 @@ pub(super) fn drop_stopped(answer: &mut Answer) {
             *fate = Fate::Dropped(why);
         }
     }
-    answer.contacts.retain(|it| !stopped.contains(it));
+    answer.contacts.retain(|contact| !stopped.contains(contact));
 }
 
 /// The instances of a provider's answer, each with all its addresses.
