@@ -211,6 +211,8 @@ impl<R: Records> Situation<'_, R> {
                 (admitted, Basis::Record)
             }
             _ => {
+                let of_key = self.claim_of_key(candidate.key);
+                let claim = claim.or_else(|refusal| of_key.as_ref().ok_or(refusal));
                 let Claim { rule, admitted } = claim.map_err(Refusal::clone)?;
                 let admitted = match &rule.conditions {
                     Some(conditions) => self.place(conditions, candidate)?,
@@ -246,6 +248,14 @@ impl<R: Records> Situation<'_, R> {
         let record = self.records.named(candidate.name)?;
         let rule = self.rules.of(&record.method)?;
         (record.public_key == candidate.key && !rule.demands_proof()).then_some(record)
+    }
+
+    /// A record that has lost its name still belongs to its key, which then counts as its group's token.
+    fn claim_of_key(&self, key: &[u8]) -> Option<Claim> {
+        let mut records = self.records.of_machine(key, "").into_iter();
+        let record = records.find(|record| record.has_lost_name())?;
+        let rule = self.rules.with_id(record.method.group()?)?;
+        Some(rule.clone().into())
     }
 
     /// Compares a running node with the rule of its own group, or of the group whose token it has shown.

@@ -8,7 +8,7 @@ use super::*;
 /// What the search checks. The manual names these beside its rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Property {
-    /// A machine gets its first record only if it has a group's token, and meets that group's rule.
+    /// A machine gets in only if it meets a group's rule, and has its token or the key of one of its records.
     OnlyMachinesOfARuleEnrol,
     /// A node that serves can renew, and only its own agent or an operator ends that.
     ServingNodeStays,
@@ -134,9 +134,17 @@ fn check_step(before: &World, event: Event, after: &World) -> Result<(), Propert
         && before.accepted(disk).is_none()
         && after.serves(disk)
     {
-        let is_allowed = after.disks[disk]
-            .token
-            .is_some_and(|group| meets(after, disk, group));
+        let key = after.disks[disk].stored.map(|(_, key)| [key]);
+        let has_record_of = |group: usize| {
+            let mut records = before.enrolment.0.iter();
+            records.any(|record| {
+                key.is_some_and(|key| record.public_key == key)
+                    && record.method.group() == Some(GROUPS[group])
+            })
+        };
+        let of_record = (0..GROUPS.len()).find(|group| has_record_of(*group));
+        let shown = after.disks[disk].token.or(of_record);
+        let is_allowed = shown.is_some_and(|group| meets(after, disk, group));
         require(is_allowed, Property::OnlyMachinesOfARuleEnrol)?;
         let owner = before.enrolment.record(NAMES[before.disks[disk].name]);
         let is_unlisted = owner.is_some_and(|owner| owner.instance.is_empty());

@@ -228,6 +228,21 @@ fn revoked_successor_of_a_name_bars_only_an_earlier_disk_without_a_record() {
 }
 
 #[test]
+fn key_of_a_record_that_has_lost_its_name_counts_as_its_groups_token() {
+    let former = record_of("a.former-1", None);
+    let (enrolment, lists, rule) = (Table(vec![former.clone()]), Lists::new(), rules(false));
+    let (situation, name) = (at_rest(&enrolment, &rule, &lists), name(0));
+    let admit = |key: &[u8], at| {
+        situation.admit(&candidate(&name, key, address(at)), Err(&Refusal::NoToken))
+    };
+    assert_eq!(admit(b"other", 1).err(), Some(Refusal::NoToken));
+    let outside = admit(&former.public_key, 2);
+    assert!(matches!(outside, Err(Refusal::Unmet { .. })), "{outside:?}");
+    let replaced = admitted(admit(&former.public_key, 1).unwrap()).replaced;
+    assert_eq!(replaced, [former]);
+}
+
+#[test]
 fn machine_without_an_address_keeps_its_name_and_is_named_to_a_newcomer() {
     let own = running("100", None);
     let list = MachineList {
