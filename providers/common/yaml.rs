@@ -132,13 +132,17 @@ mod tests {
         for text in rows {
             assert!(parse::<Value>(text).is_err(), "{text:.80}");
         }
-        let said = |text| parse::<Value>(text).unwrap_err();
+        let error_of = |text| parse::<Value>(text).unwrap_err();
         assert!(
-            said(&*deep).contains("nested too deeply"),
+            error_of(&*deep).contains("nested too deeply"),
             "{}",
-            said(&*deep)
+            error_of(&*deep)
         );
-        assert!(said(&*laughs).contains("too large"), "{}", said(&*laughs));
+        assert!(
+            error_of(&*laughs).contains("too large"),
+            "{}",
+            error_of(&*laughs)
+        );
     }
 
     #[test]

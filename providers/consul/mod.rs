@@ -193,17 +193,17 @@ fn acl_filter_reason(lookup: Lookup<'_>, reply: &Reply) -> Option<&'static str> 
 /// Classifies a response. Some Consul errors have a generic status and can only be recognised by
 /// their message.
 fn judge(reply: &Reply) -> Option<Kind> {
-    let says = |words: &str| {
+    let has_message = |words: &str| {
         let text = std::str::from_utf8(&reply.body).unwrap_or_default();
         reply.status >= 400 && text.contains(words)
     };
-    if says("ACL not found") {
+    if has_message("ACL not found") {
         return Some(Kind::Credentials);
     }
-    if says("Permission denied") {
+    if has_message("Permission denied") {
         return Some(Kind::Denied);
     }
-    if says("No path to datacenter") {
+    if has_message("No path to datacenter") {
         return Some(Kind::Answer);
     }
     judge_status(reply)

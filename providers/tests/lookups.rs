@@ -195,12 +195,12 @@ async fn single_quotes_are_named_if_a_lookup_fails_or_finds_nothing() {
                 end,
                 ..Scripted::default()
             };
-            let said = match run(&provider, lookup).await {
+            let output = match run(&provider, lookup).await {
                 Ok(answer) => answer.why_empty(&notes).unwrap(),
                 Err(error) => error.to_string(),
             };
-            assert_eq!(said.contains("quotes in `tag_key`"), has_hint, "{said}");
-            assert!(!said.contains("hunter2"), "{said}");
+            assert_eq!(output.contains("quotes in `tag_key`"), has_hint, "{output}");
+            assert!(!output.contains("hunter2"), "{output}");
         }
     }
 }

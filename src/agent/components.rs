@@ -185,7 +185,7 @@ impl Components {
     pub(crate) fn bootstrap_state(&self) -> String {
         let conflict =
             conflicts::refusal(&self.gossip).or_else(|| conflicts::ambiguity(&self.gossip));
-        let code = match self.why.said().reason {
+        let code = match self.why.readiness().reason {
             _ if !self.is_server() && conflict.is_none() => "client",
             Reason::Ready => Reason::Formed.code(),
             reason => reason.code(),

@@ -251,7 +251,7 @@ pub type Stats = BTreeMap<String, BTreeMap<String, String>>;
 #[derive(Debug, Clone)]
 pub struct Own {
     /// What this agent announces by gossip.
-    pub says: Announcement,
+    pub info: Announcement,
     /// The agent's configuration settings by name, with secrets redacted.
     pub settings: serde_json::Value,
     /// The configured metadata of the node.

@@ -134,11 +134,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn progress_is_printed_only_for_slow_work() {
-        for (takes, said) in [(900, ""), (5_000, "Joining 10.0.0.5 (1 of 2)\n")] {
+        for (takes, output) in [(900, ""), (5_000, "Joining 10.0.0.5 (1 of 2)\n")] {
             let (mut world, captured) = Captured::world([]);
             let work = sleep(Duration::from_millis(takes));
             wait_for(&mut world, "Joining 10.0.0.5 (1 of 2)", work).await;
-            assert_eq!(captured.stderr(), said, "{takes}");
+            assert_eq!(captured.stderr(), output, "{takes}");
             assert_eq!(captured.stdout(), "");
         }
     }

@@ -200,7 +200,7 @@ impl Issuer {
     fn last_address(&self, state: &State, name: &str) -> Option<IpAddr> {
         let roster = self.gossip.roster();
         match state.enrolled_id(name).and_then(|id| roster.get(id)) {
-            Some(member) => Some(member.says.gossip_addr.ip().to_canonical()),
+            Some(member) => Some(member.info.gossip_addr.ip().to_canonical()),
             None => Some(state.contact(name)?.advertised),
         }
     }

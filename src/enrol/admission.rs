@@ -288,23 +288,23 @@ impl Issuer {
         let is_weak = matches!(request.proof, Proof::AclToken(_))
             && record.is_none_or(|it| it.method == Method::AutoEncrypt);
         // The catalog shows the node id to many, while the generation is that of one process.
-        let is_joiner = |says: &Announcement| {
-            let is_process = caller.generation == Some(says.generation);
-            says.node_id == request.node_id && says.server().is_none() && (is_process || is_weak)
+        let is_joiner = |info: &Announcement| {
+            let is_process = caller.generation == Some(info.generation);
+            info.node_id == request.node_id && info.server().is_none() && (is_process || is_weak)
         };
         let alive = || named.iter().filter(|it| it.status == MemberStatus::Alive);
         // An external node has no agent, and gossip may not know a new or a healthy node yet.
-        let is_unlisted = named.iter().all(|it| state.has_lost_name(&it.says)) && !is_weak && {
+        let is_unlisted = named.iter().all(|it| state.has_lost_name(&it.info)) && !is_weak && {
             let now_ms = self.clock.now_ms();
             let has_failed = state.health(name.as_str(), SERF_HEALTH) == Some(Health::Critical);
             let id = state.node_id(name.as_str()).filter(|_| !has_failed);
             id.is_some_and(|id| id != request.node_id)
                 || record.is_some_and(|it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS)
         };
-        let is_other = |says| !is_joiner(says) && !state.has_lost_name(says);
-        if is_unlisted || alive().any(|it| is_other(&it.says)) {
+        let is_other = |info| !is_joiner(info) && !state.has_lost_name(info);
+        if is_unlisted || alive().any(|it| is_other(&it.info)) {
             Holder::Other
-        } else if alive().any(|it| is_joiner(&it.says)) {
+        } else if alive().any(|it| is_joiner(&it.info)) {
             Holder::Joiner
         } else {
             Holder::Nobody

@@ -417,7 +417,7 @@ impl Issuer {
             .as_ref()
             .and_then(|id| state.acls().get(Kind::Token, id));
         let members = self.gossip.servers();
-        let servers = alive_servers(&members).map(|(server, _)| server.says.gossip_addr);
+        let servers = alive_servers(&members).map(|(server, _)| server.info.gossip_addr);
         // Without ACLs that deny, `auto_encrypt` admits anyone.
         let gets_secrets = record.method != Method::AutoEncrypt;
         let grant = Grant {

@@ -95,7 +95,7 @@ impl Issuer {
             voters: status.voters().map(|voter| voter.id).collect(),
             announcements: servers
                 .iter()
-                .map(|server| (server.says.generation, server.says.version))
+                .map(|server| (server.info.generation, server.info.version))
                 .collect(),
         };
         if lock(&self.comparison).shared.as_ref() == Some(&now) {

@@ -183,7 +183,7 @@ impl Issuer {
             let member = roster
                 .get(id)
                 .filter(|it| it.status == MemberStatus::Alive)?;
-            let advertised = member.says.gossip_addr.ip().to_canonical();
+            let advertised = member.info.gossip_addr.ip().to_canonical();
             let moved_to = (advertised != contact.advertised).then_some(advertised);
             let node = Node {
                 record: record.clone(),

@@ -97,7 +97,7 @@ impl Issuer {
             .map(|row| (row.peer.name, row.peer.rpc_addr))
             .collect();
         for (member, role) in alive_servers(&self.gossip.servers()) {
-            servers.insert(member.says.name.to_string(), role.rpc_addr);
+            servers.insert(member.info.name.to_string(), role.rpc_addr);
         }
         let server = |(name, address)| ServerStatus {
             name,
@@ -119,7 +119,7 @@ impl Issuer {
             .iter()
             .filter(|member| member.status == MemberStatus::Alive);
         let clients = alive
-            .map(|member| &member.says)
+            .map(|member| &member.info)
             .filter(|own| own.server().is_none());
         let unenrolled = clients.filter(|client| {
             state.enrolment().record(client.name.as_str()).is_none() || state.has_lost_name(client)
@@ -156,7 +156,7 @@ impl Issuer {
     pub(super) fn is_running(&self, state: &State, record: &Record) -> bool {
         let name = record.name.as_str();
         let mut named = self.gossip.named(name);
-        named.retain(|it| record.is_revoked || !state.has_lost_name(&it.says));
+        named.retain(|it| record.is_revoked || !state.has_lost_name(&it.info));
         named.iter().any(|it| it.status == MemberStatus::Alive)
             || state.health(name, SERF_HEALTH) == Some(Health::Passing)
             || named.is_empty() && self.clock.now_ms().abs_diff(record.renewed_ms) < JOINING_MS

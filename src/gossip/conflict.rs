@@ -90,15 +90,15 @@ impl PeerIdentity {
 }
 
 impl From<&Announcement> for PeerIdentity {
-    fn from(says: &Announcement) -> Self {
+    fn from(info: &Announcement) -> Self {
         Self {
-            addr: says.gossip_addr,
-            node_id: Some(says.node_id),
-            name: Some(says.name.clone()),
-            datacenter: Some(says.datacenter.clone()),
-            cluster: says.cluster,
-            generation: Some(says.generation),
-            is_server: says.server().is_some(),
+            addr: info.gossip_addr,
+            node_id: Some(info.node_id),
+            name: Some(info.name.clone()),
+            datacenter: Some(info.datacenter.clone()),
+            cluster: info.cluster,
+            generation: Some(info.generation),
+            is_server: info.server().is_some(),
         }
     }
 }

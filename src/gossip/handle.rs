@@ -292,7 +292,7 @@ impl Gossip {
         let named = self.named(name);
         let entries = named
             .iter()
-            .filter_map(|member| self.entry(member.says.node_id));
+            .filter_map(|member| self.entry(member.info.node_id));
         let live = entries
             .filter(|entry| !entry.is_down())
             .map(|entry| entry.identity());
@@ -326,7 +326,7 @@ impl Gossip {
     pub fn pruned(&self, node_id: NodeId) -> Option<Member> {
         self.driver.with_table(|table| {
             let entry = table.list.get(node_id)?;
-            let cluster = entry.says.cluster;
+            let cluster = entry.info.cluster;
             let is_ours = cluster.is_none() || cluster == table.list.own().cluster;
             (entry.is_pruned() && is_ours).then(|| entry.member())
         })
@@ -396,7 +396,7 @@ impl Gossip {
             let servers = table
                 .list
                 .servers()
-                .filter(|it| it.says.node_id != own && !it.is_down());
+                .filter(|it| it.info.node_id != own && !it.is_down());
             servers.map(Entry::identity).collect()
         });
         let limit = self.driver.tuning.confirmation.saturating_mul(2);

@@ -33,12 +33,12 @@ pub(crate) struct Identity {
 
 impl Identity {
     /// The identity that belongs to an announcement.
-    pub(crate) const fn of(says: &Announcement, renewal: u32) -> Self {
+    pub(crate) const fn of(info: &Announcement, renewal: u32) -> Self {
         Self {
-            node_id: says.node_id,
-            addr: says.gossip_addr,
+            node_id: info.node_id,
+            addr: info.gossip_addr,
             life: Life {
-                generation: says.generation,
+                generation: info.generation,
                 renewal,
             },
         }

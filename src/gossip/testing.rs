@@ -40,8 +40,8 @@ pub fn config(bind: SocketAddr, announcement: Announcement) -> GossipConfig {
 impl Gossip {
     /// Adds a failed member, as a peer's stale list would, and returns whether it was taken.
     #[must_use]
-    pub fn add_failed(&self, says: Announcement) -> bool {
-        let mut record = Record::alive(says, 0);
+    pub fn add_failed(&self, info: Announcement) -> bool {
+        let mut record = Record::alive(info, 0);
         record.state = State::Down;
         self.driver
             .with_table(|table| table.apply_record(record))
@@ -52,7 +52,7 @@ impl Gossip {
 /// Builds a test announcement for a client agent in `dc1`, without a cluster id. `number` serves as
 /// both the node id and the port.
 #[cfg(test)]
-pub(crate) fn says(name: &str, number: u16) -> Announcement {
+pub(crate) fn announcement_of(name: &str, number: u16) -> Announcement {
     Announcement {
         node_id: NodeId::new(u128::from(number)),
         name: name.parse().unwrap(),
@@ -69,7 +69,7 @@ pub(crate) fn says(name: &str, number: u16) -> Announcement {
 /// The record of that client, alive.
 #[cfg(test)]
 pub(crate) fn record(name: &str, number: u16) -> Record {
-    Record::alive(says(name, number), 0)
+    Record::alive(announcement_of(name, number), 0)
 }
 
 /// A key that repeats this byte.

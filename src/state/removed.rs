@@ -111,8 +111,8 @@ mod tests {
             at_ms: 9,
             ..removal(1)
         };
-        for (index, said) in [(5, removal(1)), (6, later)] {
-            state.apply(index, &Command::RemoveServer(said));
+        for (index, output) in [(5, removal(1)), (6, later)] {
+            state.apply(index, &Command::RemoveServer(output));
         }
         let entry = state.removals().get(RaftId::new(1)).unwrap();
         assert_eq!((entry.index, entry.removal.at_ms), (5, 7));

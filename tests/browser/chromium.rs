@@ -161,19 +161,19 @@ async fn listen(from: ChildStdout, wire: Arc<Wire>) {
     let mut message = Vec::new();
     while let Ok(1..) = from.read_until(0, &mut message).await {
         message.pop();
-        let said: Value = serde_json::from_slice(&message).unwrap();
+        let output: Value = serde_json::from_slice(&message).unwrap();
         message.clear();
-        if let Some(id) = said["id"].as_u64() {
+        if let Some(id) = output["id"].as_u64() {
             if let Some(waits) = wire.waits.lock().unwrap().remove(&id) {
                 // The caller may have given up.
-                let _heard = waits.send(said);
+                let _heard = waits.send(output);
             }
             continue;
         }
-        let session = said["sessionId"].as_str().unwrap_or_default();
+        let session = output["sessionId"].as_str().unwrap_or_default();
         let tab = wire.tabs.lock().unwrap().get(session).cloned();
         if let Some(tab) = tab {
-            tokio::spawn(async move { tab.hear(&said).await });
+            tokio::spawn(async move { tab.hear(&output).await });
         }
     }
     wire.waits.lock().unwrap().clear();

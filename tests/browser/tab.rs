@@ -66,10 +66,10 @@ impl Tab {
     }
 
     /// Handles an event of the browser.
-    pub(crate) async fn hear(&self, said: &Value) {
-        let params = &said["params"];
+    pub(crate) async fn hear(&self, output: &Value) {
+        let params = &output["params"];
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        match said["method"].as_str().unwrap_or_default() {
+        match output["method"].as_str().unwrap_or_default() {
             "Network.requestWillBeSent" => {
                 let request = &params["request"];
                 let line = format!("{} {}", text(&request["method"]), text(&request["url"]));

@@ -148,15 +148,15 @@ impl Apart {
         for (from, to) in [("x1", "y1"), ("x4", "y4"), ("y1", "x4")] {
             let (from, to) = (self.pair.agent(from), self.pair.agent(to));
             let http = format!("{}:8500", from.addr());
-            let said = quorate(&["join", &to.addr().to_string()], Some(http)).await;
-            assert_eq!(said.code, Some(1), "{said:?}");
+            let output = quorate(&["join", &to.addr().to_string()], Some(http)).await;
+            assert_eq!(output.code, Some(1), "{output:?}");
             let told: Vec<&str> = match seal {
                 Seal::OwnKeys => vec!["gossip key mismatch"],
                 Seal::Plain | Seal::SameKey => self.ids.iter().map(String::as_str).collect(),
             };
             assert!(
-                told.iter().all(|text| said.stderr.contains(text)),
-                "{said:?}"
+                told.iter().all(|text| output.stderr.contains(text)),
+                "{output:?}"
             );
         }
     }
@@ -235,8 +235,8 @@ async fn refusals(agent: &Agent) -> u64 {
 /// Checks that an empty agent is in neither cluster, and says why.
 async fn is_torn(torn: &Agent) {
     assert_eq!(cluster(torn).await, "");
-    let said = torn.get_json("/v1/agent/why").await;
-    assert_eq!(said["Code"], "ambiguous-cluster", "{said}");
+    let output = torn.get_json("/v1/agent/why").await;
+    assert_eq!(output["Code"], "ambiguous-cluster", "{output}");
 }
 
 /// Starts a new server and a new client whose join list includes both clusters. Starts none if the

@@ -51,7 +51,7 @@ fn servers(cluster: Option<ClusterId>) -> [Member; 3] {
             expect: Some(3),
             bootstrap: false,
         };
-        let says = Announcement {
+        let info = Announcement {
             node_id: NodeId::new(n.into()),
             name: format!("s{n}").parse().unwrap(),
             datacenter: "dc1".parse().unwrap(),
@@ -63,7 +63,7 @@ fn servers(cluster: Option<ClusterId>) -> [Member; 3] {
             role: Role::Server(role),
         };
         Member {
-            says: says.into(),
+            info: info.into(),
             status: MemberStatus::Alive,
         }
     })
@@ -230,7 +230,7 @@ fn client_uses_the_best_server_and_shows_its_reason() {
                 .choose(&all)
                 .unwrap()
                 .ok()
-                .map(|told| told.said.reason),
+                .map(|told| told.readiness.reason),
             best
         );
         assert_eq!(reasons[order(&table)[0]], best, "{states:?}");
@@ -249,7 +249,10 @@ fn client_does_not_quote_a_server_that_joins_or_leaves_while_another_answers() {
                 let answer = Answer::Reason(Readiness::plain(reason));
                 table.record(*probe, outcome(Some(answer)), at(0), at(0));
             }
-            assert_eq!(table.choose(&asked).unwrap().unwrap().said.reason, other);
+            assert_eq!(
+                table.choose(&asked).unwrap().unwrap().readiness.reason,
+                other
+            );
             assert_eq!(table.servers().next(), Some(asked[1]));
         }
     }

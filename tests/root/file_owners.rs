@@ -27,12 +27,12 @@ async fn validate_by_root_asks_as_the_owner_of_the_data_directory() {
     set_mode(&file, 0o644);
     for (mode, is_refused) in [(0o600, true), (0o644, false)] {
         set_mode(&token, mode);
-        let said = quorate(&["validate", file.to_str().unwrap()], None).await;
-        assert_eq!(said.code, Some(0), "{said:?}");
+        let output = quorate(&["validate", file.to_str().unwrap()], None).await;
+        assert_eq!(output.code, Some(0), "{output:?}");
         assert_eq!(
-            said.stderr.contains("web.token cannot be read by"),
+            output.stderr.contains("web.token cannot be read by"),
             is_refused,
-            "{said:?}"
+            "{output:?}"
         );
     }
 }

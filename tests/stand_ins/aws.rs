@@ -86,7 +86,7 @@ async fn aws_role_enrols_and_logs_in_with_checked_signatures() {
     cluster.admits(&client, "n2").await;
     let mut wrong = key.clone();
     wrong["SecretAccessKey"] = "wrong".into();
-    says(
+    until_reported(
         &cluster.client(3, &flags, instance(wrong).await),
         "credentials",
         "status 403",
@@ -94,7 +94,7 @@ async fn aws_role_enrols_and_logs_in_with_checked_signatures() {
     .await;
     let other_account = [&flags[..], &["-node=x"]].concat();
     let refused = cluster.client(4, &other_account, instance(key.clone()).await);
-    says(
+    until_reported(
         &refused,
         "credentials",
         "no rule admits aws account=123456789012 role=web",

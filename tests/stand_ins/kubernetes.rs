@@ -143,7 +143,7 @@ async fn kubernetes_pod_enrols_and_logs_in() {
         (deleted, "does not accept"),
     ];
     for (n, (token, words)) in (3..).zip(refusals) {
-        says(&start(n, &token), "credentials", words).await;
+        until_reported(&start(n, &token), "credentials", words).await;
     }
 
     let ca = std::fs::read_to_string(ca).unwrap();

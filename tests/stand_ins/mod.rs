@@ -16,7 +16,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
-use crate::agents::enrol::{Env, Secured, env, says};
+use crate::agents::enrol::{Env, Secured, env, until_reported};
 use crate::support::{Agent, World, eventually};
 
 /// These programs take long to start on a busy machine.

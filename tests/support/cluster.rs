@@ -93,8 +93,8 @@ pub(crate) async fn make_leader(server: &Agent) {
         let id = server.get_json("/v1/agent/self").await["Config"]["NodeID"].clone();
         let id = format!("-id={}", id.as_str().unwrap());
         let http = Some(format!("{}:8500", server.addr()));
-        let said = quorate(&["operator", "raft", "transfer-leader", &id], http).await;
-        assert_eq!(said.code, Some(0), "{said:?}");
+        let output = quorate(&["operator", "raft", "transfer-leader", &id], http).await;
+        assert_eq!(output.code, Some(0), "{output:?}");
     }
 }
 

@@ -115,17 +115,17 @@ fn reply(message: &[u8], state: &mut State, ttl: u32) -> Vec<u8> {
 
 /// A record of the queried name, if it has the right type.
 fn record(data: &Data, kind: u16, ttl: u32) -> Option<Vec<u8>> {
-    let said = match (data, kind) {
+    let output = match (data, kind) {
         (Data::Address(ip), A) => ip.octets().to_vec(),
         (Data::Service(port, host), SRV) => {
             // Priority and weight are the same for all records.
-            let mut said = [1, 1, *port].map(u16::to_be_bytes).concat();
+            let mut output = [1, 1, *port].map(u16::to_be_bytes).concat();
             for label in host.split('.') {
-                said.push(u8::try_from(label.len()).unwrap());
-                said.extend(label.as_bytes());
+                output.push(u8::try_from(label.len()).unwrap());
+                output.extend(label.as_bytes());
             }
-            said.push(0);
-            said
+            output.push(0);
+            output
         }
         _ => return None,
     };
@@ -133,7 +133,7 @@ fn record(data: &Data, kind: u16, ttl: u32) -> Option<Vec<u8>> {
     let mut record = vec![0xc0, 12];
     record.extend([kind, 1].map(u16::to_be_bytes).concat());
     record.extend(ttl.to_be_bytes());
-    record.extend(u16::try_from(said.len()).unwrap().to_be_bytes());
-    record.extend(said);
+    record.extend(u16::try_from(output.len()).unwrap().to_be_bytes());
+    record.extend(output);
     Some(record)
 }

@@ -273,10 +273,10 @@ impl Net {
 
     fn ip(&self, words: &[&str]) {
         let output = Command::new(ip()).args(words).output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
+        let printed = String::from_utf8_lossy(&output.stderr);
         assert!(
             output.status.success(),
-            "{}: ip {}: {said}",
+            "{}: ip {}: {printed}",
             self.name,
             words.join(" ")
         );

@@ -50,7 +50,7 @@ pub(crate) async fn follow(
     {
         let members = Arc::clone(&servers.borrow_and_update());
         let runs = alive_servers(&members)
-            .map(|(server, _)| (server.says.node_id, server.says.generation));
+            .map(|(server, _)| (server.info.node_id, server.info.generation));
         let runs: Vec<_> = runs.collect();
         if runs != asked {
             sleep(SPREAD.at(peers.fleet()).mul_f64(rand::random())).await;

@@ -21,7 +21,7 @@ pub(super) async fn run(components: &Components) {
             let state = raft.shared_state();
             let roster = components.gossip.roster();
             let clients = roster.iter().filter(|member| lacks_cloud(member, &state));
-            lacking.extend(clients.map(|member| member.says.name.clone()));
+            lacking.extend(clients.map(|member| member.info.name.clone()));
         }
         let lasting: Vec<&NodeName> = lacking.intersection(&earlier).collect();
         let warning = (!lasting.is_empty()).then(|| warning(&lasting));
@@ -33,10 +33,10 @@ pub(super) async fn run(components: &Components) {
 
 /// A client outside any cloud is fine if it has the setting and a zone, or a timeout of its own.
 fn lacks_cloud(member: &Member, state: &State) -> bool {
-    let node = member.says.node_id;
+    let node = member.info.node_id;
     let lacks = |name: &str| state.node_meta(node, name).is_none();
     member.status == MemberStatus::Alive
-        && member.says.server().is_none()
+        && member.info.server().is_none()
         && state.name_of_node(node).is_some()
         && [META_CLOUD, META_ZONE, META_RECONNECT]
             .into_iter()

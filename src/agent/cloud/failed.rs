@@ -75,11 +75,11 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
         let (roster, now) = (components.gossip.roster(), sweeper.began.elapsed());
         for (old, new) in roster.changes_since(&seen) {
             let failed =
-                new.filter(|it| it.status == MemberStatus::Failed && it.says.server().is_none());
-            if let Some(node) = new.or(old).map(|member| member.says.node_id) {
+                new.filter(|it| it.status == MemberStatus::Failed && it.info.server().is_none());
+            if let Some(node) = new.or(old).map(|member| member.info.node_id) {
                 sweeper.beyond_cloud.remove(&node);
                 sweeper.doubts.remove(&node);
-                let generation = failed.map(|member| member.says.generation);
+                let generation = failed.map(|member| member.info.generation);
                 sweeper.inquiry.note(now, node, generation);
             }
         }

@@ -31,7 +31,7 @@ impl JoinDriver {
         let has_left = |addr: &SocketAddr| {
             let mut here = members
                 .iter()
-                .filter(|member| member.says.gossip_addr == *addr);
+                .filter(|member| member.info.gossip_addr == *addr);
             here.next_back()
                 .is_some_and(|member| member.status == MemberStatus::Left)
         };
@@ -51,7 +51,7 @@ impl JoinDriver {
     pub(super) fn alive(&self) -> BTreeSet<SocketAddr> {
         let members = self.inputs.gossip.members();
         alive(&members)
-            .map(|member| member.says.gossip_addr)
+            .map(|member| member.info.gossip_addr)
             .collect()
     }
 
@@ -141,9 +141,9 @@ impl JoinDriver {
     /// leader. The client may then find a working cluster at other addresses.
     fn server_reports_no_leader(&self) -> bool {
         let reported = self.inputs.server_status.borrow();
-        let said = reported
+        let readiness = reported
             .as_ref()
             .and_then(|reported| reported.as_ref().ok());
-        said.is_some_and(ServerReport::is_leaderless)
+        readiness.is_some_and(ServerReport::is_leaderless)
     }
 }

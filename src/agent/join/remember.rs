@@ -23,16 +23,16 @@ const MIX: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 /// not change on one, which would cause writes.
 pub(super) fn addresses_to_store(members: &[Member], own: NodeId) -> Vec<PeerAddress> {
     let (mut servers, mut clients) = (Vec::new(), Vec::new());
-    for member in members.iter().filter(|member| member.says.node_id != own) {
-        let (says, Some(rank)) = (&member.says, rank(member)) else {
+    for member in members.iter().filter(|member| member.info.node_id != own) {
+        let (info, Some(rank)) = (&member.info, rank(member)) else {
             continue;
         };
-        let place = (says.node_id.bits() ^ own.bits()).wrapping_mul(MIX);
-        let (group, max) = match says.server() {
+        let place = (info.node_id.bits() ^ own.bits()).wrapping_mul(MIX);
+        let (group, max) = match info.server() {
             Some(_) => (&mut servers, KEPT_MAX - CLIENTS),
             None => (&mut clients, CLIENTS),
         };
-        let entry = (rank, place, (says.node_id, says.gossip_addr));
+        let entry = (rank, place, (info.node_id, info.gossip_addr));
         group.insert(group.partition_point(|other| *other < entry), entry);
         group.truncate(max);
     }
@@ -43,7 +43,7 @@ pub(super) fn addresses_to_store(members: &[Member], own: NodeId) -> Vec<PeerAdd
 }
 
 fn rank(member: &Member) -> Option<u8> {
-    match (member.says.server().is_some(), member.status) {
+    match (member.info.server().is_some(), member.status) {
         (true, MemberStatus::Alive) => Some(0),
         (true, MemberStatus::Failed) => Some(1),
         (false, MemberStatus::Alive) => Some(2),

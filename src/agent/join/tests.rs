@@ -149,7 +149,7 @@ async fn join_round_starts_after_ten_seconds_without_leader() {
         let mut world = World::resting();
         let told = ServerReport {
             by: "192.0.2.1:8300".to_owned(),
-            said: Readiness::plain(Reason::NoLeader),
+            readiness: Readiness::plain(Reason::NoLeader),
         };
         world.reported.send_replace(Some(Ok(told)));
         world.driver.check_leader();
@@ -162,11 +162,11 @@ async fn join_round_starts_after_ten_seconds_without_leader() {
         }
         // A leader returns in time, and is lost again.
         for reported in [Reason::Ready, Reason::NoLeader] {
-            let said = Readiness::plain(reported);
+            let readiness = Readiness::plain(reported);
             let by = String::new();
             world
                 .reported
-                .send_replace(Some(Ok(ServerReport { by, said })));
+                .send_replace(Some(Ok(ServerReport { by, readiness })));
             world.driver.check_leader();
         }
         advance(Duration::from_millis(9_900)).await;

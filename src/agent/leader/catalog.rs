@@ -41,13 +41,13 @@ impl Catalog {
             roster.get(id).cloned().or_else(|| gossip.pruned(id))
         });
         let named = self.due.iter().flat_map(|name| gossip.named(name));
-        let members = holders.chain(named).map(|it| (it.says.node_id, it));
+        let members = holders.chain(named).map(|it| (it.info.node_id, it));
         let members: Vec<Member> = members.collect::<BTreeMap<_, _>>().into_values().collect();
         let (kept_out, admitted): (Vec<Member>, Vec<Member>) = members
             .iter()
             .cloned()
             .partition(|member| member.status == MemberStatus::Alive && !admits(member));
-        let mut waiting: Vec<_> = kept_out.iter().map(|member| member.says.node_id).collect();
+        let mut waiting: Vec<_> = kept_out.iter().map(|member| member.info.node_id).collect();
         let mut is_gone = |node| {
             let is_gone = is_gone(node);
             waiting.extend((!is_gone).then_some(node));
@@ -76,7 +76,7 @@ impl Catalog {
         for (old, new) in roster.changes_since(&self.seen.0) {
             for member in old.into_iter().chain(new) {
                 self.due
-                    .extend(names(&state, member.says.node_id, Some(member)));
+                    .extend(names(&state, member.info.node_id, Some(member)));
             }
         }
         self.due
@@ -91,7 +91,7 @@ fn names(
     id: NodeId,
     member: Option<&Member>,
 ) -> impl Iterator<Item = String> + use<> {
-    let announced = member.map(|it| it.says.name.as_str().to_ascii_lowercase());
+    let announced = member.map(|it| it.info.name.as_str().to_ascii_lowercase());
     state.name_of_node(id).into_iter().chain(announced)
 }
 
@@ -107,7 +107,7 @@ mod tests {
 
     /// The gossip of the server `s1`, whose raft id is 1.
     fn gossip() -> Gossip {
-        let mut own = Announcement::clone(&server(1, "s1", MemberStatus::Alive).says);
+        let mut own = Announcement::clone(&server(1, "s1", MemberStatus::Alive).info);
         own.gossip_addr = ([127, 0, 0, 1], 0).into();
         if let Role::Server(role) = &mut own.role {
             role.raft_id = RaftId::new(1);

@@ -165,11 +165,11 @@ async fn pings_work(raft: &Raft, gossip: &Gossip) -> bool {
         return true;
     }
     voters.sort_by_key(|it| it.status != MemberStatus::Alive);
-    let mut witnesses: Vec<NodeId> = voters.iter().map(|it| it.says.node_id).collect();
+    let mut witnesses: Vec<NodeId> = voters.iter().map(|it| it.info.node_id).collect();
     let roster = gossip.roster();
-    let clients = roster.iter().filter(|it| it.says.server().is_none());
+    let clients = roster.iter().filter(|it| it.info.server().is_none());
     let clients = clients.filter(|it| it.status == MemberStatus::Alive);
-    witnesses.extend(clients.take(WITNESSES_MAX).map(|it| it.says.node_id));
+    witnesses.extend(clients.take(WITNESSES_MAX).map(|it| it.info.node_id));
     for witness in witnesses {
         if gossip.answers(witness).await {
             return true;
@@ -223,7 +223,7 @@ mod tests {
 
     impl Datagrams for Mute {
         fn addr(&self) -> SocketAddr {
-            says(1).gossip_addr
+            announcement(1).gossip_addr
         }
 
         fn send(&self, _to: SocketAddr, _datagram: &[u8]) -> io::Result<()> {
@@ -238,18 +238,18 @@ mod tests {
         }
     }
 
-    fn says(n: u16) -> Announcement {
+    fn announcement(n: u16) -> Announcement {
         Announcement {
             node_id: NodeId::new(n.into()),
             gossip_addr: ([127, 0, 0, 1], 0).into(),
-            ..Announcement::clone(&server(1, &format!("s{n}"), MemberStatus::Alive).says)
+            ..Announcement::clone(&server(1, &format!("s{n}"), MemberStatus::Alive).info)
         }
     }
 
     fn gossip(n: u16, host: Mute) -> Gossip {
         let config = GossipConfig {
             host: Arc::new(host),
-            ..quorate_gossip::testing::config(says(n).gossip_addr, says(n))
+            ..quorate_gossip::testing::config(announcement(n).gossip_addr, announcement(n))
         };
         Gossip::start(config).unwrap()
     }
@@ -268,7 +268,7 @@ mod tests {
 
     /// The result of one whole check.
     async fn check(checks: &mut Checks, n: u16) -> bool {
-        let node = says(n).node_id;
+        let node = announcement(n).node_id;
         assert!(!checks.is_gone(node));
         checks.next().await;
         checks.collect();
@@ -282,7 +282,7 @@ mod tests {
         assert!(checks.gossip.add_failed(healthy.own()));
         assert!(checks.gossip.add_failed(Announcement {
             gossip_addr: healthy.local_addr(),
-            ..says(3)
+            ..announcement(3)
         }));
         assert!(check(&mut checks, 3).await, "its address has a new owner");
         assert!(!check(&mut checks, 2).await);
@@ -302,7 +302,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn leader_that_loses_its_quorum_finds_nobody_gone() {
         let (mut checks, follower) = leading(Mute::Hangs).await;
-        assert!(checks.gossip.add_failed(says(2)));
+        assert!(checks.gossip.add_failed(announcement(2)));
         let cut = async {
             sleep(Tuning::default().confirmation / 2).await;
             follower.shutdown().await;
@@ -314,7 +314,7 @@ mod tests {
     async fn five_hundred_vanished_nodes_take_four_timeouts() {
         let (mut checks, _follower) = leading(Mute::Hangs).await;
         let mut left = BTreeSet::new();
-        for node in (2..502).map(says) {
+        for node in (2..502).map(announcement) {
             left.insert(node.node_id);
             assert!(checks.gossip.add_failed(node));
         }

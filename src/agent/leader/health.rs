@@ -94,7 +94,7 @@ fn describe(
         name: peer.peer.name.clone(),
         address: peer.peer.rpc_addr,
         status: member.map(|member| member.status),
-        build: member.map_or_default(|member| member.says.build.clone()),
+        build: member.map_or_default(|member| member.info.build.clone()),
         is_leader,
         is_voter: health.is_voter,
         is_healthy: health.is_healthy,

@@ -78,15 +78,15 @@ fn missing(
     members
         .iter()
         .filter_map(|member| {
-            let name = member.says.name.as_str();
-            let id = member.says.node_id;
+            let name = member.info.name.as_str();
+            let id = member.info.node_id;
             // The entry may be another node's. A verdict on this member must neither end that
             // node's sessions, nor revive it.
             let holder = state.node_id(name);
             if holder.is_some_and(|it| it != id && it != NodeId::default()) {
                 return None;
             }
-            if state.has_lost_name(&member.says) {
+            if state.has_lost_name(&member.info) {
                 return None;
             }
             let health = match member.status {
@@ -99,7 +99,7 @@ fn missing(
             } else {
                 vec![check(health)]
             };
-            let service = member.says.server().map(service);
+            let service = member.info.server().map(service);
             let service = service.filter(|service| {
                 let known = state.service(name, CONSUL);
                 health == Health::Passing && known.as_deref() != Some(service)
@@ -118,14 +118,14 @@ fn missing(
 /// The commands that take the `consul` service from servers that have returned as clients.
 fn former_servers(members: &[Member], state: &State) -> Vec<Command> {
     let former = members.iter().filter(|member| {
-        let name = member.says.name.as_str();
+        let name = member.info.name.as_str();
         member.status == MemberStatus::Alive
-            && member.says.server().is_none()
-            && state.node_id(name) == Some(member.says.node_id)
+            && member.info.server().is_none()
+            && state.node_id(name) == Some(member.info.node_id)
             && is_listed_as_server(state, name)
     });
     let removals = former.map(|member| Deregistration {
-        node: member.says.name.to_string(),
+        node: member.info.name.to_string(),
         service_id: Some(CONSUL.to_owned()),
         check_id: None,
     });
@@ -172,12 +172,12 @@ fn service(server: &ServerRole) -> Service {
 
 /// Builds a catalog node from gossip data, for a member that has not registered itself yet.
 fn node(member: &Member) -> NodeInfo {
-    let says = &member.says;
+    let info = &member.info;
     NodeInfo {
-        id: Some(says.node_id),
-        name: says.name.clone(),
-        address: says.gossip_addr.ip().to_string(),
-        datacenter: says.datacenter.to_string(),
+        id: Some(info.node_id),
+        name: info.name.clone(),
+        address: info.gossip_addr.ip().to_string(),
+        datacenter: info.datacenter.to_string(),
         tagged_addresses: std::collections::BTreeMap::new(),
         meta: std::collections::BTreeMap::new(),
         locality: None,

@@ -268,7 +268,7 @@ impl Reconciler {
         let (status, members) = (self.raft.status(), self.gossip.servers());
         status.peers.iter().find_map(|entry| {
             let member = holder(&members, entry.id, Some(&entry.peer.name))?;
-            let node_id = member.says.node_id;
+            let node_id = member.info.node_id;
             let is_new = member.status == MemberStatus::Alive && node_id != entry.peer.node_id;
             let server = view
                 .servers
@@ -302,7 +302,7 @@ impl Reconciler {
         let members = self.gossip.servers();
         let listed = holder(&members, *raft_id, self.name_of(*raft_id).as_deref());
         let node = match listed {
-            Some(member) => member.says.node_id,
+            Some(member) => member.info.node_id,
             None => self.raft.status().peer(*raft_id)?.peer.node_id,
         };
         // A node that is back with another raft id would pass the check for its lost disk.
@@ -388,7 +388,7 @@ impl Reconciler {
         let required = Versions::observe(&self.raft, &self.gossip).required();
         let admits = self.admission.verdict();
         let is_eligible = |member: &&Member| {
-            let Some(role) = member.says.server() else {
+            let Some(role) = member.info.server() else {
                 return false;
             };
             // A new server would serve, and the others would take that as proof that they may.
@@ -397,7 +397,7 @@ impl Reconciler {
             }
             let fails_tls = self.components.tls.dials_tls() && self.fails_tls(role.raft_id);
             status.peer(role.raft_id).is_some()
-                || (upgrade::announced(&member.says) >= required && !fails_tls && admits(member))
+                || (upgrade::announced(&member.info) >= required && !fails_tls && admits(member))
         };
         let (listed, peers) = (self.gossip.servers(), status.peers.iter());
         let pruned = peers.filter_map(|entry| self.gossip.pruned(entry.peer.node_id));
@@ -487,12 +487,12 @@ fn as_peer(server: &Server) -> Peer {
 /// The member list's entries of the other voters that answer over raft.
 fn answering_voters(status: &Status, servers: &[Member]) -> Vec<Member> {
     let answers = |member: &&Member| {
-        let role = member.says.server();
+        let role = member.info.server();
         let peer = role.and_then(|it| status.peer(it.raft_id));
         peer.is_some_and(|it| {
             it.is_voter
                 && it.id != status.id
-                && it.peer.node_id == member.says.node_id
+                && it.peer.node_id == member.info.node_id
                 && it.last_answer.is_some_and(|ago| ago <= ANSWERING)
         })
     };
@@ -511,7 +511,7 @@ mod tests {
     fn expected_servers_is_maximum_among_the_live() {
         let expecting = |n: u8, expect: Option<u32>| {
             let mut member = server(n, &format!("s{n}"), MemberStatus::Alive);
-            if let Role::Server(role) = &mut Arc::make_mut(&mut member.says).role {
+            if let Role::Server(role) = &mut Arc::make_mut(&mut member.info).role {
                 role.expect = expect;
             }
             member

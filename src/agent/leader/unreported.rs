@@ -109,10 +109,10 @@ impl Unreported {
         let (mut late, mut clients) = (BTreeSet::new(), 0);
         let is_alive = |member: &&Member| member.status == MemberStatus::Alive;
         for member in roster.iter().filter(is_alive) {
-            let id = member.says.node_id;
+            let id = member.info.node_id;
             let since = before.get(&id).copied().unwrap_or(now);
             self.alive_since.insert(id, since);
-            clients += usize::from(member.says.server().is_none());
+            clients += usize::from(member.info.server().is_none());
             let reported = reported_at(id);
             let is_overdue = now - reported.map_or(since, |at| at.max(since)) >= grace;
             if (is_overdue || reported.is_none() && !self.inherited.is_empty())

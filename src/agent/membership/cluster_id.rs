@@ -138,7 +138,7 @@ pub(crate) async fn announce(mut cluster: watch::Receiver<Option<ClusterId>>, go
     loop {
         let now = *cluster.borrow_and_update();
         if now.is_some()
-            && let Err(error) = gossip.announce(move |says| says.cluster = now)
+            && let Err(error) = gossip.announce(move |info| info.cluster = now)
         {
             error!(target: "agent", error = %chain(&error), "cannot announce the cluster id by gossip");
         }
@@ -152,7 +152,7 @@ pub(crate) async fn announce(mut cluster: watch::Receiver<Option<ClusterId>>, go
 ///
 /// A client adopts this cluster. If the servers announce two clusters, it adopts neither.
 pub(crate) fn candidate(members: &[Member]) -> Option<ClusterId> {
-    let mut clusters = alive_servers(members).filter_map(|(member, _)| member.says.cluster);
+    let mut clusters = alive_servers(members).filter_map(|(member, _)| member.info.cluster);
     let first = clusters.next()?;
     clusters.all(|other| other == first).then_some(first)
 }

@@ -91,7 +91,7 @@ fn has_moved(gossip: &Gossip, conflict: &Conflict) -> bool {
     let is_admitted = |name: &quorate_base::types::NodeName| {
         let members = gossip.named(name.as_str());
         (members.iter())
-            .any(|it| Some(it.says.node_id) == theirs.node_id && it.says.gossip_addr == theirs.addr)
+            .any(|it| Some(it.info.node_id) == theirs.node_id && it.info.gossip_addr == theirs.addr)
     };
     conflict.kind == ConflictKind::NodeId
         && !conflict.own
@@ -139,7 +139,7 @@ fn describe(conflict: &Conflict) -> Readiness {
 /// able to join `cluster`. Returns `None` if gossip already lists a member of `cluster`.
 pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Readiness> {
     let members = gossip.roster();
-    let is_of_it = |member: &Member| member.says.cluster == Some(cluster);
+    let is_of_it = |member: &Member| member.info.cluster == Some(cluster);
     let refused = latest(gossip, FRESH, |seen| is_identity_conflict(&seen.conflict));
     refused.filter(|_| !members.iter().any(is_of_it))
 }
@@ -181,11 +181,11 @@ pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Readin
     let last =
         troubles.find(|one| !is_caller || !has_only_clients(one.addr.ip(), members.iter()))?;
     let is_it = |member: &&Member| {
-        let server = member.says.server();
+        let server = member.info.server();
         server.is_some_and(|server| server.rpc_addr == last.addr)
     };
     let who = match members.servers().iter().find(is_it) {
-        Some(member) => format!("{} ({})", member.says.name, last.addr),
+        Some(member) => format!("{} ({})", member.info.name, last.addr),
         // For an incoming connection, show only the IP address. The source port is ephemeral.
         None if is_caller => last.addr.ip().to_string(),
         None => last.addr.to_string(),
@@ -200,9 +200,9 @@ pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Readin
 /// Whether the members at an address are clients, and there is one.
 fn has_only_clients<'a>(ip: IpAddr, members: impl Iterator<Item = &'a Member>) -> bool {
     let mut there = members
-        .filter(|it| it.says.gossip_addr.ip() == ip)
+        .filter(|it| it.info.gossip_addr.ip() == ip)
         .peekable();
-    there.peek().is_some() && there.all(|it| it.says.server().is_none())
+    there.peek().is_some() && there.all(|it| it.info.server().is_none())
 }
 
 fn latest(
@@ -213,12 +213,12 @@ fn latest(
     let conflicts = gossip.conflicts();
     let seen = conflicts.borrow();
     let last = seen.iter().find(|seen| is_it(seen))?;
-    let said = || Readiness {
+    let readiness = || Readiness {
         reason: last.conflict.kind.reason(),
         line: last.conflict.to_string(),
         missing: vec![other_end(&last.conflict.theirs)],
     };
-    (last.last_seen.elapsed() < within).then(said)
+    (last.last_seen.elapsed() < within).then(readiness)
 }
 
 /// Name and address of the other agent, as far as they are known.
@@ -258,7 +258,7 @@ mod tests {
         use quorate_base::types::Role;
         use quorate_base::types::testing::{member, server};
         let members = [member(1, "c", Alive, Role::Client), server(1, "s", Alive)];
-        let ip = members[0].says.gossip_addr.ip();
+        let ip = members[0].info.gossip_addr.ip();
         let counts = [0, 1, 2].map(|count| has_only_clients(ip, members[..count].iter()));
         assert_eq!(counts, [false, true, false]);
     }

@@ -104,7 +104,7 @@ impl Evidence {
     pub(crate) fn still_awaited(&self, members: &[Member]) -> BTreeMap<String, String> {
         let has_answered = |instance: &Instance| {
             !instance.addresses.is_disjoint(&self.reached)
-                || alive(members).any(|member| instance.runs(&member.says))
+                || alive(members).any(|member| instance.runs(&member.info))
         };
         let silent = self
             .awaited
@@ -142,13 +142,13 @@ impl Evidence {
     /// The failed members whose addresses are still listed, and have not passed to a live member.
     pub(crate) fn failed_but_listed(&self, members: &[Member]) -> BTreeMap<NodeId, Address> {
         let is_taken =
-            |addr: SocketAddr| alive(members).any(|other| other.says.gossip_addr == addr);
+            |addr: SocketAddr| alive(members).any(|other| other.info.gossip_addr == addr);
         members
             .iter()
             .filter(|member| member.status == MemberStatus::Failed)
-            .map(|member| &member.says)
-            .filter(|says| self.listed.contains(&says.gossip_addr) && !is_taken(says.gossip_addr))
-            .map(|says| (says.node_id, Address::from(says.gossip_addr)))
+            .map(|member| &member.info)
+            .filter(|info| self.listed.contains(&info.gossip_addr) && !is_taken(info.gossip_addr))
+            .map(|info| (info.node_id, Address::from(info.gossip_addr)))
             .collect()
     }
 
@@ -157,9 +157,9 @@ impl Evidence {
     fn known(&self, members: &[Member]) -> Addresses {
         members
             .iter()
-            .map(|member| &member.says)
-            .filter(|says| says.server().is_some() || self.listed.contains(&says.gossip_addr))
-            .map(|says| says.gossip_addr)
+            .map(|member| &member.info)
+            .filter(|info| info.server().is_some() || self.listed.contains(&info.gossip_addr))
+            .map(|info| info.gossip_addr)
             .chain(self.reached.iter().copied())
             .collect()
     }
@@ -177,12 +177,12 @@ mod tests {
             server(1, "old", MemberStatus::Failed),
             server(2, "new", MemberStatus::Alive),
         ];
-        let address = members[0].says.gossip_addr;
+        let address = members[0].info.gossip_addr;
         let mut evidence = Evidence::default();
         assert!(evidence.failed_but_listed(&members).is_empty());
         evidence.listed.insert(address);
         assert_eq!(evidence.failed_but_listed(&members).len(), 1);
-        std::sync::Arc::make_mut(&mut members[1].says).gossip_addr = address;
+        std::sync::Arc::make_mut(&mut members[1].info).gossip_addr = address;
         assert!(evidence.failed_but_listed(&members).is_empty());
     }
 
@@ -217,7 +217,7 @@ mod tests {
         };
         let address = *evidence.awaited["i-1"].addresses.first().unwrap();
         let mut at_address = server(1, "other", MemberStatus::Alive);
-        std::sync::Arc::make_mut(&mut at_address.says).gossip_addr = address;
+        std::sync::Arc::make_mut(&mut at_address.info).gossip_addr = address;
         for (member, awaited) in [
             (server(1, "other", MemberStatus::Alive), 1),
             (server(1, "old", MemberStatus::Failed), 1),

@@ -30,7 +30,7 @@ impl Departures {
     }
 
     fn note(&self, member: &Member) {
-        let (mut left, name) = (lock(&self.0), member.says.name.as_str());
+        let (mut left, name) = (lock(&self.0), member.info.name.as_str());
         if member.status == MemberStatus::Left {
             left.retain(|_, at| at.elapsed() < LEFT_SHOWN_FOR);
             left.entry(name.to_owned()).or_insert_with(Instant::now);
@@ -51,7 +51,7 @@ pub(crate) async fn run(mut members: watch::Receiver<Roster>, left: Departures) 
             left.note(member);
         }
         if !down.is_empty() {
-            let names = short_list(down.iter().map(|(_, it)| &it.says.name));
+            let names = short_list(down.iter().map(|(_, it)| &it.info.name));
             info!(target: "agent.serf.lan", count = down.len(), member = names,
                 "learned of members that had already failed or left");
         }
@@ -65,19 +65,19 @@ pub(crate) async fn run(mut members: watch::Receiver<Roster>, left: Departures) 
 /// The members that are new and already down, and then all other changes.
 fn compare<'a>(logged: &'a Roster, now: &'a Roster) -> (Vec<Change<'a>>, Vec<Change<'a>>) {
     now.changes_since(logged)
-        .filter_map(|(old, new)| Some((old.map(|it| (it.says.generation, it.status)), new?)))
+        .filter_map(|(old, new)| Some((old.map(|it| (it.info.generation, it.status)), new?)))
         .partition(|(before, member)| {
             before.is_none() && matches!(member.status, MemberStatus::Failed | MemberStatus::Left)
         })
 }
 
 fn log_change(before: Option<Logged>, now: &Member) {
-    let says = &now.says;
-    let has_restarted = before.is_none_or(|(generation, _)| generation < says.generation);
+    let info = &now.info;
+    let has_restarted = before.is_none_or(|(generation, _)| generation < info.generation);
     if before.map(|(_, status)| status) == Some(now.status) && !has_restarted {
         return;
     }
-    let (name, ip) = (&says.name, says.gossip_addr.ip());
+    let (name, ip) = (&info.name, info.gossip_addr.ip());
     match now.status {
         MemberStatus::Alive => {
             info!(target: "agent.serf.lan", "serf: EventMemberJoin: {name} {ip}");
@@ -90,7 +90,7 @@ fn log_change(before: Option<Logged>, now: &Member) {
             info!(target: "agent.serf.lan", "serf: EventMemberFailed: {name} {ip}");
         }
     }
-    let Some(server) = says.server() else { return };
+    let Some(server) = info.server() else { return };
     let verb = if now.status == MemberStatus::Alive {
         "adding"
     } else {
@@ -100,7 +100,7 @@ fn log_change(before: Option<Logged>, now: &Member) {
         target: "agent.server",
         "{verb} server {name} (Addr: {}) (DC: {})",
         server.rpc_addr,
-        says.datacenter
+        info.datacenter
     );
 }
 
@@ -117,7 +117,7 @@ mod tests {
         let members = [(1, Failed), (2, Failed), (3, Left), (4, Alive)];
         let now = Roster::of(&members.map(|(n, status)| server(n, &format!("s{n}"), status)));
         let (down, changes) = compare(&logged, &now);
-        let names = [down, changes].map(|all| short_list(all.iter().map(|it| &it.1.says.name)));
+        let names = [down, changes].map(|all| short_list(all.iter().map(|it| &it.1.info.name)));
         assert_eq!(names, ["s2, s3", "s1, s4"]);
     }
 }

@@ -135,11 +135,11 @@ impl AgentNode {
         let caller = self.caller();
         let asked = servers
             .iter_mut()
-            .filter(|server| !caller.is_anonymous() && server.said.is_ok());
+            .filter(|server| !caller.is_anonymous() && server.readiness.is_ok());
         let asked = asked.map(async |server| {
             let pool = self.components.router.pool();
-            if let Ok(said) = Prober::ask_for(&caller, pool, server.address).await {
-                server.said = Ok(said);
+            if let Ok(readiness) = Prober::ask_for(&caller, pool, server.address).await {
+                server.readiness = Ok(readiness);
             }
         });
         join_all(asked.collect::<Vec<_>>()).await;
@@ -304,7 +304,7 @@ impl Node for AgentNode {
         let settings = self.components.settings.now();
         Own {
             meta: catalog::own_meta(&self.components.machine, &settings),
-            says: self.components.gossip.own(),
+            info: self.components.gossip.own(),
             settings: settings.describe(),
             stats: stats::collect(&self.components),
         }
@@ -450,7 +450,7 @@ impl Node for AgentNode {
         let own = self
             .components
             .is_server()
-            .then(|| self.components.why.said());
+            .then(|| self.components.why.readiness());
         async {
             let mut servers =
                 why::of_servers(&self.components.peers, &self.components.gossip, own).await;

@@ -50,7 +50,7 @@ impl Components {
         }
         let servers = members
             .iter()
-            .filter(|member| member.says.server().is_some());
+            .filter(|member| member.info.server().is_some());
         Ok(vec![Listed {
             name: self.config.datacenter.clone(),
             round_trip: Some(Duration::ZERO),

@@ -47,7 +47,7 @@ impl<'a> Clients<'a> {
         let revoked = self.revoked(bucket, manifest).await.unwrap_or_default();
         proven.retain(|cluster| {
             let mut clients = alive(&members)
-                .map(|member| &member.says)
+                .map(|member| &member.info)
                 .filter(|client| client.cluster == Some(*cluster))
                 .peekable();
             clients.peek().is_none()

@@ -57,7 +57,7 @@ pub(crate) async fn run(components: Arc<Components>, evidence: watch::Receiver<E
     // Until then, a client may not know the servers of its own cluster.
     conflicts::sources_tried(evidence).await;
     loop {
-        let is_ready = || components.why.said().reason == Reason::Ready;
+        let is_ready = || components.why.readiness().reason == Reason::Ready;
         if is_ready() {
             sleep_to_tick(SHARE_INTERVAL).await;
         } else {
@@ -118,7 +118,7 @@ impl Components {
     async fn ask_own_servers(&self) -> Result<bool, DataDirError> {
         let members = self.gossip.servers();
         let servers = other_servers(&members, self.gossip.own().node_id);
-        let addresses = servers.filter_map(|server| Some(server.says.server()?.rpc_addr));
+        let addresses = servers.filter_map(|server| Some(server.info.server()?.rpc_addr));
         let asked =
             addresses.map(|addr| call::predecessors().send(self.router.pool(), addr, TIMEOUT));
         let offers = join_all(asked).await;
@@ -229,7 +229,7 @@ impl Components {
             self.gossip
                 .members()
                 .iter()
-                .filter_map(|member| member.says.cluster),
+                .filter_map(|member| member.info.cluster),
         );
         if let Some(bootstrap) = self.bootstrap() {
             heard.extend(bootstrap.clusters().await);
@@ -247,7 +247,7 @@ impl Components {
         let mut heard = self.follower().await.heard;
         let members = self.gossip.members();
         heard.retain(|cluster| {
-            let is_of_it = |member: &Member| member.says.cluster == Some(*cluster);
+            let is_of_it = |member: &Member| member.info.cluster == Some(*cluster);
             // An ignored cluster comes back only through a server, which may not be a member yet.
             let is_through_server =
                 self.membership.disregards(*cluster) && !members.iter().any(is_of_it);
@@ -261,7 +261,7 @@ impl Components {
     async fn led(&self) -> BTreeSet<ClusterId> {
         let members = self.gossip.servers();
         let asked = members.iter().map(|member| async move {
-            let addr = member.says.server()?.rpc_addr;
+            let addr = member.info.server()?.rpc_addr;
             let offer = call::predecessors().send(self.router.pool(), addr, TIMEOUT);
             let offer = offer.await.ok()?;
             offer.cluster.filter(|_| offer.has_leader)

@@ -20,7 +20,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 async fn views(components: &Components) -> Vec<(NodeName, BackupView)> {
     let members = components.gossip.servers();
     let others = other_servers(&members, components.gossip.own().node_id)
-        .filter_map(|server| Some((&server.says.name, server.says.server()?.rpc_addr)));
+        .filter_map(|server| Some((&server.info.name, server.info.server()?.rpc_addr)));
     let asked = others.map(async |(name, addr)| {
         let answer = call::backup_view().send(components.router.pool(), addr, ASK_TIMEOUT);
         Some((name.clone(), answer.await.ok()?))
@@ -37,9 +37,9 @@ pub(super) async fn peers(components: &Components) -> Vec<Peer> {
     let peer = |(name, view): (NodeName, BackupView)| {
         let member = members
             .iter()
-            .find(|member| member.says.name == name && has_raft_id(member, view.raft_id))?;
+            .find(|member| member.info.name == name && has_raft_id(member, view.raft_id))?;
         Some(Peer {
-            cluster: member.says.cluster,
+            cluster: member.info.cluster,
             restores: view.restores && view.backup_url == url,
             knows_of_backup: view.finding.knows_of_backup(),
             server: Server {
@@ -109,7 +109,7 @@ pub(super) fn left_out(components: &Components, gate: &Gate) -> Option<Warning> 
     let members = components.gossip.servers();
     let silent =
         alive_servers(&members).filter(|(_, role)| !gate.accepts(std::iter::once(role.raft_id)));
-    let silent = short_list(silent.map(|(server, _)| &server.says.name));
+    let silent = short_list(silent.map(|(server, _)| &server.info.name));
     (!silent.is_empty()).then(|| {
         Warning::new(
             format!("the restore waits until {silent} has confirmed that it knows of the backup"),

@@ -78,7 +78,7 @@ impl<'a> UninitialisedServer<'a> {
         loop {
             let servers = components.gossip.servers();
             let is_joining =
-                alive_servers(&servers).any(|(server, _)| server.says.cluster.is_some());
+                alive_servers(&servers).any(|(server, _)| server.info.cluster.is_some());
             let blank = match components.bootstrap() {
                 Some(bootstrap) if !is_joining => bootstrap.blank_servers().await,
                 _ => None,

@@ -37,9 +37,9 @@ impl Router {
     async fn server_with_leader(&self) -> Option<SocketAddr> {
         let (members, own) = (self.gossip.servers(), self.gossip.own());
         let others = other_servers(&members, own.node_id)
-            .filter(|server| server.says.cluster == own.cluster);
+            .filter(|server| server.info.cluster == own.cluster);
         let asked = others
-            .filter_map(|server| Some(server.says.server()?.rpc_addr))
+            .filter_map(|server| Some(server.info.server()?.rpc_addr))
             .map(async |to| {
                 let leader = call::leader().send(&self.pool, to, PATIENCE).await;
                 leader.ok().flatten().map(|_| to)

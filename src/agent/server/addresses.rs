@@ -69,11 +69,11 @@ mod tests {
 
     fn voter(member: &Member, rpc_addr: SocketAddr) -> (RaftId, Peer) {
         let peer = Peer {
-            node_id: member.says.node_id,
-            name: member.says.name.to_string(),
+            node_id: member.info.node_id,
+            name: member.info.name.to_string(),
             rpc_addr,
         };
-        (member.says.server().unwrap().raft_id, peer)
+        (member.info.server().unwrap().raft_id, peer)
     }
 
     #[tokio::test]
@@ -82,11 +82,11 @@ mod tests {
             server(1, "s1", MemberStatus::Alive),
             server(2, "s2", MemberStatus::Alive),
         );
-        let now = other.says.server().unwrap().rpc_addr;
+        let now = other.info.server().unwrap().rpc_addr;
         let before = SocketAddr::from(([127, 0, 0, 99], 8300));
         let (seen, mut asked) = mpsc::channel(64);
         let voters = BTreeMap::from([voter(&own, now), voter(&other, before)]);
-        let own_id = own.says.server().unwrap().raft_id;
+        let own_id = own.info.server().unwrap().raft_id;
         let settings = RaftConfig::default();
         let transport = Arc::new(Seen(seen));
         let raft = Raft::start(settings, own_id, None, transport, Box::new(|| 0));

@@ -94,13 +94,13 @@ impl ServerAdmission {
             && !self.has_named_one.load(Ordering::Relaxed);
         let named = alive_servers(&members).filter(|(member, _)| {
             awaits_founders
-                || member.says.node_id == own.node_id
-                || evidence.listed.contains(&member.says.gossip_addr)
-                || own.cluster.is_some() && member.says.cluster == own.cluster
+                || member.info.node_id == own.node_id
+                || evidence.listed.contains(&member.info.gossip_addr)
+                || own.cluster.is_some() && member.info.cluster == own.cluster
         });
         inputs
             .admitted
-            .add(named.map(|(member, _)| member.says.node_id));
+            .add(named.map(|(member, _)| member.info.node_id));
         drop(evidence);
         let peers = inputs.raft.status().peers.into_iter();
         inputs.admitted.add(peers.map(|entry| entry.peer.node_id));
@@ -111,8 +111,8 @@ impl ServerAdmission {
     pub(crate) fn verdict(&self) -> impl Fn(&Member) -> bool {
         let (admitted, trust) = (self.admitted(), self.inputs.gossip.trust());
         move |member| {
-            let is_named = |all: &BTreeSet<NodeId>| all.contains(&member.says.node_id);
-            member.says.server().is_none_or(|role| {
+            let is_named = |all: &BTreeSet<NodeId>| all.contains(&member.info.node_id);
+            member.info.server().is_none_or(|role| {
                 !trust.forbids(role.rpc_addr.ip()) && admitted.as_ref().is_none_or(is_named)
             })
         }
@@ -192,7 +192,7 @@ impl ServerAdmission {
             if !self.kept_out().is_empty() {
                 let admitted = self.admitted().unwrap_or_default();
                 let others =
-                    recent_servers(gossip, |server| admitted.contains(&server.says.node_id));
+                    recent_servers(gossip, |server| admitted.contains(&server.info.node_id));
                 self.inputs.admitted.add(admitted_by(&others, pool).await);
             }
             let is_kept_out = self.ask_whether_kept_out().await;
@@ -219,11 +219,11 @@ impl ServerAdmission {
         }
         let has_cluster = self.inputs.gossip.own().cluster.is_some();
         let mut kept_out = self.kept_out();
-        kept_out.retain(|server| has_cluster || server.says.cluster.is_none());
-        let first = kept_out.first()?.says.gossip_addr;
+        kept_out.retain(|server| has_cluster || server.info.cluster.is_none());
+        let first = kept_out.first()?.info.gossip_addr;
         let names = kept_out
             .iter()
-            .map(|server| format!("{} ({})", server.says.name, server.says.gossip_addr));
+            .map(|server| format!("{} ({})", server.info.name, server.info.gossip_addr));
         let advice = if self.inputs.gossip.trust().forbids(first.ip()) {
             "Add its network to `serf_lan_allowed_cidrs` on all agents, if it is yours.".to_owned()
         } else {
@@ -281,7 +281,7 @@ async fn admitted_by(servers: &[SocketAddr], pool: &Pool) -> Vec<NodeId> {
 
 fn servers_among(gossip: &Gossip, members: &[NodeId]) -> Vec<NodeId> {
     let roster = gossip.roster();
-    let role = |id| roster.get(id)?.says.server();
+    let role = |id| roster.get(id)?.info.server();
     let is_server = |id: &NodeId| role(*id).is_some();
     members.iter().copied().filter(is_server).collect()
 }
@@ -292,10 +292,10 @@ fn recent_servers(gossip: &Gossip, wanted: impl Fn(&Member) -> bool) -> Vec<Sock
     let others = other_servers(&members, gossip.own().node_id);
     let recent = others.filter(|server| !upgrade::is_before(V0_9, server) && wanted(server));
     recent
-        .filter_map(|server| Some(server.says.server()?.rpc_addr))
+        .filter_map(|server| Some(server.info.server()?.rpc_addr))
         .collect()
 }
 
 fn cluster_servers(gossip: &Gossip) -> Vec<SocketAddr> {
-    recent_servers(gossip, |server| server.says.cluster.is_some())
+    recent_servers(gossip, |server| server.info.cluster.is_some())
 }

@@ -31,13 +31,13 @@ pub(crate) fn servers(members: &[Member]) -> Vec<Server> {
 }
 
 fn as_server(member: &Member) -> Option<Server> {
-    let role = member.says.server()?;
+    let role = member.info.server()?;
     Some(Server {
         raft_id: role.raft_id,
-        node_id: member.says.node_id,
-        name: member.says.name.clone(),
+        node_id: member.info.node_id,
+        name: member.info.name.clone(),
         addr: role.rpc_addr,
-        cluster: member.says.cluster,
+        cluster: member.info.cluster,
         status: member.status,
     })
 }

@@ -17,13 +17,13 @@ pub(crate) const RECORD: &str = "removed";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Verdict {
     pub(crate) cluster: ClusterId,
-    pub(crate) said: RemovalEntry,
+    pub(crate) entry: RemovalEntry,
 }
 
 impl Verdict {
     /// One line for the operator: who removed the server, when, and what to do.
     pub(crate) fn message(&self, dir: &DataDir) -> String {
-        let RemovalEntry { removal, index } = &self.said;
+        let RemovalEntry { removal, index } = &self.entry;
         let through = removal.through.as_ref();
         let through = through.map_or_else(String::new, |name| format!(", through {name}"));
         format!(
@@ -43,7 +43,7 @@ impl Verdict {
 /// `Refused`, or the record cannot be read.
 pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
     let verdict: Option<Verdict> = dir.load(RECORD)?;
-    match verdict.filter(|verdict| verdict.said.removal.raft_id == raft_id) {
+    match verdict.filter(|verdict| verdict.entry.removal.raft_id == raft_id) {
         Some(verdict) => Err(AgentError::Refused(verdict.message(dir))),
         None => Ok(()),
     }
@@ -68,9 +68,9 @@ mod tests {
             through: Some("n2".parse().unwrap()),
             at_ms: 1_735_787_045_678,
         };
-        let said = RemovalEntry { removal, index: 57 };
+        let entry = RemovalEntry { removal, index: 57 };
         let cluster = ClusterId::new(7);
-        Verdict { cluster, said }
+        Verdict { cluster, entry }
     }
 
     #[test]
@@ -78,7 +78,7 @@ mod tests {
         let dir = DataDir::memory();
         assert!(check(&dir, RaftId::new(1)).is_ok());
         dir.store(RECORD, &verdict()).unwrap();
-        let said = check(&dir, RaftId::new(1)).unwrap_err().to_string();
+        let entry = check(&dir, RaftId::new(1)).unwrap_err().to_string();
         for part in [
             "removed: ",
             "2025-01-02T03:04:05.678Z",
@@ -86,17 +86,17 @@ mod tests {
             "index 57",
             "move",
         ] {
-            assert!(said.contains(part), "{part}: {said}");
+            assert!(entry.contains(part), "{part}: {entry}");
         }
-        assert_eq!(said.lines().count(), 1);
+        assert_eq!(entry.lines().count(), 1);
     }
 
     #[test]
     fn removal_reason_matches_start_error() {
         let message = verdict().message(&DataDir::memory());
-        let said = as_said(&message);
-        assert_eq!(said.reason, Reason::Removed);
-        assert_eq!(format!("{}: {}", said.reason, said.line), message);
+        let entry = as_said(&message);
+        assert_eq!(entry.reason, Reason::Removed);
+        assert_eq!(format!("{}: {}", entry.reason, entry.line), message);
     }
 
     #[test]

@@ -21,10 +21,10 @@ const SHOWN_FOR: Duration = Duration::from_secs(1);
 
 /// Runs until this server finds out that it was removed.
 pub(crate) async fn run(components: Arc<Components>) {
-    if let Some(said) = components.peers.removed().await
+    if let Some(entry) = components.peers.removed().await
         && let Some(cluster) = components.membership.cluster()
     {
-        stop(&components, Verdict { cluster, said }).await;
+        stop(&components, Verdict { cluster, entry }).await;
     }
 }
 

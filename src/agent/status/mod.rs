@@ -26,7 +26,7 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 /// The published readiness status, and the time at which its reason code last changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Published {
-    said: Readiness,
+    readiness: Readiness,
     since: Instant,
     since_ms: u64,
     is_formed: bool,
@@ -63,7 +63,7 @@ impl Why {
     /// Creates the readiness status, initially `Starting`. `now_ms` is the current wall-clock time.
     pub(crate) fn new(source_statuses: watch::Receiver<Vec<SourceStatus>>, now_ms: u64) -> Self {
         let shown = watch::Sender::new(Published {
-            said: Readiness::plain(Reason::Starting),
+            readiness: Readiness::plain(Reason::Starting),
             since: Instant::now(),
             since_ms: now_ms,
             is_formed: false,
@@ -94,10 +94,10 @@ impl Why {
 
     /// Reports that this server was removed from its cluster. Waits until the API shows the
     /// removal, with a timeout in case the readiness loop hangs.
-    pub(crate) async fn remove(&self, said: Readiness) {
-        self.removed.send_replace(Some(said));
+    pub(crate) async fn remove(&self, readiness: Readiness) {
+        self.removed.send_replace(Some(readiness));
         let mut shown = self.watch();
-        let published = shown.wait_for(|shown| shown.said.reason == Reason::Removed);
+        let published = shown.wait_for(|shown| shown.readiness.reason == Reason::Removed);
         let _published_or_hung = timeout(LIVE_WITHIN, published).await;
     }
 
@@ -122,7 +122,7 @@ impl Why {
             is_formed: shown.is_formed,
             is_live: self.is_live(),
             sources: self.sources(),
-            said: shown.said,
+            readiness: shown.readiness,
             findings: self.findings(),
             warnings: self.warnings.now(),
             founding: None,
@@ -160,8 +160,8 @@ impl Why {
     }
 
     /// The current reason code and its explanation.
-    pub(crate) fn said(&self) -> Readiness {
-        self.shown.borrow().said.clone()
+    pub(crate) fn readiness(&self) -> Readiness {
+        self.shown.borrow().readiness.clone()
     }
 
     /// Whether the readiness loop has run recently.
@@ -175,42 +175,42 @@ impl Why {
     }
 
     /// Only the readiness loop calls this.
-    pub(crate) fn publish(&self, said: Readiness, is_formed: bool, now_ms: u64) {
+    pub(crate) fn publish(&self, readiness: Readiness, is_formed: bool, now_ms: u64) {
         self.heartbeat.send_replace(Instant::now());
         let held = match &*self.shown.borrow() {
-            shown if shown.said.reason == said.reason => shown.since.elapsed(),
+            shown if shown.readiness.reason == readiness.reason => shown.since.elapsed(),
             _ => Duration::ZERO,
         };
-        let is_settling = is_settling(said.reason, held);
+        let is_settling = is_settling(readiness.reason, held);
         let was_settling = self.was_settling.swap(is_settling, Ordering::Relaxed);
-        if self.should_log(&said) || (was_settling && !is_settling) {
-            log_readiness(&said, &self.findings.borrow(), is_settling);
+        if self.should_log(&readiness) || (was_settling && !is_settling) {
+            log_readiness(&readiness, &self.findings.borrow(), is_settling);
         }
         self.shown.send_if_modified(|shown| {
-            if shown.said == said && shown.is_formed == is_formed {
+            if shown.readiness == readiness && shown.is_formed == is_formed {
                 return false;
             }
-            if shown.said.reason != said.reason {
+            if shown.readiness.reason != readiness.reason {
                 shown.since = Instant::now();
                 shown.since_ms = now_ms;
             }
-            shown.said = said;
+            shown.readiness = readiness;
             shown.is_formed = is_formed;
             true
         });
     }
 
-    /// Returns whether the readiness status `said` should be logged now, and if so, marks it as
+    /// Returns whether the readiness status `readiness` should be logged now, and if so, marks it as
     /// logged. A changed reason code is always logged. Changes to the message alone are rate
     /// limited.
-    fn should_log(&self, said: &Readiness) -> bool {
+    fn should_log(&self, readiness: &Readiness) -> bool {
         let mut logged = lock(&self.logged);
         let is_due = logged.as_ref().is_none_or(|(last, at)| {
             let is_late = at.elapsed() >= LOG_EVERY;
-            last.reason != said.reason || (last.line != said.line && is_late)
+            last.reason != readiness.reason || (last.line != readiness.line && is_late)
         });
         if is_due {
-            *logged = Some((said.clone(), Instant::now()));
+            *logged = Some((readiness.clone(), Instant::now()));
         }
         is_due
     }

@@ -7,7 +7,7 @@ fn why() -> Why {
     Why::new(seen, 0)
 }
 
-fn said(reason: Reason, line: &str) -> Readiness {
+fn readiness_of(reason: Reason, line: &str) -> Readiness {
     Readiness {
         line: line.to_owned(),
         ..Readiness::plain(reason)
@@ -52,9 +52,9 @@ async fn reason_time_resets_only_on_new_code() {
         ),
     ] {
         pass(second).await;
-        why.publish(said(reason, line), is_formed, at_ms);
+        why.publish(readiness_of(reason, line), is_formed, at_ms);
         let report = why.report();
-        assert_eq!(report.said, said(reason, line));
+        assert_eq!(report.readiness, readiness_of(reason, line));
         assert_eq!(report.is_formed, is_formed);
         seen.push((report.since_ms, report.held.as_secs()));
     }
@@ -74,7 +74,7 @@ async fn subscribers_wake_on_code_line_or_cluster_change() {
     let why = why();
     let hears = |reason, line, is_formed| {
         let changes = why.watch();
-        why.publish(said(reason, line), is_formed, 0);
+        why.publish(readiness_of(reason, line), is_formed, 0);
         changes.has_changed().unwrap()
     };
     assert!(hears(Reason::NoLeader, "a", false));
@@ -101,7 +101,7 @@ async fn liveness_ends_five_seconds_after_last_tick() {
 #[tokio::test(start_paused = true)]
 async fn new_code_is_logged_at_once_and_new_line_is_throttled() {
     let why = why();
-    let should_log = |reason, line| why.should_log(&said(reason, line));
+    let should_log = |reason, line| why.should_log(&readiness_of(reason, line));
     assert!(should_log(Reason::NoLeader, "a"));
     assert!(!should_log(Reason::NoLeader, "a"), "nothing new");
     assert!(!should_log(Reason::NoLeader, "b"), "new words so soon");

@@ -69,13 +69,13 @@ async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_th
 
     let agent = server().await;
     agent.wait_until_ready().await;
-    let says = agent.backend().own().says;
-    let own = says.cluster.unwrap();
+    let info = agent.backend().own().info;
+    let own = info.cluster.unwrap();
     let other = ClusterId::new(2);
     let name = "s2".parse().unwrap();
     let none = tokio::sync::watch::channel(None).1;
     let pool = rpc::testing::pool(Identity::new(
-        says.node_id,
+        info.node_id,
         name,
         "dc2".parse().unwrap(),
         none,
@@ -86,7 +86,7 @@ async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_th
             clusters: Some((cluster, other)),
         });
         let payload = encode_request_to(target, true, &ApiCaller::default(), request).unwrap();
-        let addr = says.server().unwrap().rpc_addr;
+        let addr = info.server().unwrap().rpc_addr;
         let patience = Duration::from_secs(20);
         let answer = pool.call(addr, payload, patience).await;
         answer.ok().map(|bytes| decode::<Response>(&bytes).unwrap())
@@ -120,15 +120,15 @@ async fn write_of_an_earlier_run_of_a_live_member_is_refused() {
     use quorate_server::rpc::{self, Identity};
 
     let agent = server().await;
-    let says = agent.backend().own().says;
+    let info = agent.backend().own().info;
     let write = Request::Write(set("a", "b", None));
     let payload = encode_request(true, &ApiCaller::default(), &write).unwrap();
-    for (generation, is_served) in [(says.generation - 1, false), (says.generation, true)] {
-        let name = says.name.clone();
+    for (generation, is_served) in [(info.generation - 1, false), (info.generation, true)] {
+        let name = info.name.clone();
         let none = tokio::sync::watch::channel(None).1;
-        let identity = Identity::new(says.node_id, name, says.datacenter.clone(), none);
+        let identity = Identity::new(info.node_id, name, info.datacenter.clone(), none);
         let pool = rpc::testing::pool(identity.in_life(generation));
-        let to = says.server().unwrap().rpc_addr;
+        let to = info.server().unwrap().rpc_addr;
         let answer = pool
             .call(to, payload.clone(), Duration::from_secs(20))
             .await;

@@ -92,7 +92,7 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
         count = in_use.len().max(1);
         for (_, token) in &in_use {
             // Without a leader, the questions would only add to the load.
-            if why.said().reason != Reason::Ready {
+            if why.readiness().reason != Reason::Ready {
                 break;
             }
             let caller = ApiCaller::with_token(token.expose());
@@ -104,7 +104,9 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
                 Err(_no_answer) => break,
             };
         }
-        if why.said().reason == Reason::Ready && Box::pin(has_lost_agent_token(&components)).await {
+        if why.readiness().reason == Reason::Ready
+            && Box::pin(has_lost_agent_token(&components)).await
+        {
             components.services.look_again();
         }
         in_use.retain(|(_, token)| unknown.contains(token));

@@ -85,7 +85,7 @@ fn is_gone(components: &Components, ip: IpAddr) -> bool {
 fn on_loopback(components: &Components, listed: &BTreeSet<SocketAddr>) -> Option<Warning> {
     let own = components.gossip.own();
     let servers = components.gossip.servers();
-    let servers = other_servers(&servers, own.node_id).map(|server| server.says.gossip_addr);
+    let servers = other_servers(&servers, own.node_id).map(|server| server.info.gossip_addr);
     let peers = listed.iter().copied().chain(servers);
     loopback_warning(own.name.as_str(), own.gossip_addr.ip(), peers, || {
         components.host.addresses()

@@ -56,7 +56,7 @@ pub(super) fn strangers(components: &Components) -> Option<Warning> {
     }
     for member in components.gossip.roster().iter() {
         if member.status == MemberStatus::Alive {
-            causes.remove(&member.says.gossip_addr.ip());
+            causes.remove(&member.info.gossip_addr.ip());
         }
     }
     let machines = short_list(causes.iter().map(|(ip, cause)| format!("{ip} ({cause})")));

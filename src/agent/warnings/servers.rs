@@ -64,10 +64,10 @@ pub(super) async fn ask_reasons(components: &Components) {
         let (members, leader) = (components.gossip.servers(), raft.status().leader);
         let has_cluster = components.membership.cluster().is_some();
         let asked = other_servers(&members, own).filter_map(|member| {
-            let role = member.says.server()?;
+            let role = member.info.server()?;
             let leads = leader.as_ref().is_some_and(|(id, _)| *id == role.raft_id);
             let (to, addr, question) = (role.raft_id, role.rpc_addr, Question::Reason);
-            let name = member.says.name.to_string();
+            let name = member.info.name.to_string();
             (leads || !has_cluster).then_some((name, Probe { to, addr, question }))
         });
         let asked: BTreeMap<String, Probe> = asked.collect();
@@ -79,8 +79,8 @@ pub(super) async fn ask_reasons(components: &Components) {
             reported.retain(|name, _| asked.contains_key(name));
             for (name, probe) in asked {
                 // Keep the last status after a failed probe: a stall can block this connection too.
-                if let Ok(said) = components.peers.table(|table, _| table.reason(probe.to)) {
-                    reported.insert(name, said);
+                if let Ok(readiness) = components.peers.table(|table, _| table.reason(probe.to)) {
+                    reported.insert(name, readiness);
                 }
             }
         });
@@ -110,9 +110,9 @@ pub(super) async fn send_large(components: &Components) {
         let members = components.gossip.servers();
         let pool = &kept;
         let probes = other_servers(&members, own.node_id).map(|member| async move {
-            let addr = member.says.server()?.rpc_addr;
+            let addr = member.info.server()?.rpc_addr;
             let is_lost = loses_large(pool, addr).await && loses_large(&new_pool(), addr).await;
-            is_lost.then(|| member.says.name.to_string())
+            is_lost.then(|| member.info.name.to_string())
         });
         let lost: BTreeSet<String> = join_all(probes).await.into_iter().flatten().collect();
         is_raised = !lost.is_empty();

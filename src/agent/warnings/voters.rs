@@ -104,7 +104,7 @@ pub(super) fn conflict(components: &Components) -> Option<Warning> {
     alive_servers(&members).find_map(|(member, role)| {
         let id = role.raft_id;
         let listed = status.peer(id).map(|it| it.peer.name.as_str());
-        let (copy, original) = (&member.says, &holder(&members, id, listed)?.says);
+        let (copy, original) = (&member.info, &holder(&members, id, listed)?.info);
         (copy.node_id != original.node_id).then(|| {
             let (copy, original) = (&copy.name, &original.name);
             Warning::new(

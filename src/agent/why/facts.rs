@@ -41,7 +41,7 @@ impl Gatherer {
             .as_ref()
             .is_some_and(|status| status.leader.is_some());
         let servers: Vec<_> = other_servers(&members, own.node_id)
-            .map(|member| member.says.name.to_string())
+            .map(|member| member.info.name.to_string())
             .collect();
         let is_registered = *components.registered.borrow();
         let troubles = components.tls.troubles(Duration::MAX);
@@ -63,7 +63,7 @@ impl Gatherer {
             tls_caller: conflicts::tls(&components.tls, &roster, true),
             is_called_with_another_key: self
                 .is_called_with_another_key(components.gossip.counters().turned_key, is_alone),
-            founding: components.bootstrap().map(BootstrapDriver::said),
+            founding: components.bootstrap().map(BootstrapDriver::readiness),
             voters: status
                 .as_ref()
                 .map_or_default(|status| voters(status, &members)),
@@ -88,7 +88,7 @@ impl Gatherer {
                 && components.gossip.keys().is_none()
                 && components.tls.has_no_ca(),
             servers_are_blank: alive_servers(&members)
-                .all(|(server, _)| server.says.cluster.is_none()),
+                .all(|(server, _)| server.info.cluster.is_none()),
             disk_error: components.bootstrap().and_then(BootstrapDriver::disk_error),
             writes_keep_failing: components.peers.write_timeouts() > 1,
             foreign: foreign(components),
@@ -148,10 +148,10 @@ fn server_ports(
     own: NodeId,
 ) -> BTreeMap<String, ProbedServer> {
     let ports = other_servers(members, own).filter_map(|member| {
-        let (role, peers) = (member.says.server()?, &components.peers);
+        let (role, peers) = (member.info.server()?, &components.peers);
         let error = peers.table(|table, _| table.failure(role.raft_id));
         let addr = role.rpc_addr;
-        Some((member.says.name.to_string(), ProbedServer { addr, error }))
+        Some((member.info.name.to_string(), ProbedServer { addr, error }))
     });
     ports.collect()
 }
@@ -162,7 +162,7 @@ fn foreign(components: &Components) -> Vec<SocketAddr> {
     let members = components.gossip.roster();
     let statuses = components.why.source_statuses.borrow();
     let all = statuses.iter().flat_map(|status| &status.last_join.foreign);
-    let is_member = |addr| members.iter().any(|member| member.says.gossip_addr == addr);
+    let is_member = |addr| members.iter().any(|member| member.info.gossip_addr == addr);
     all.copied().filter(|addr| !is_member(*addr)).collect()
 }
 
@@ -188,9 +188,9 @@ fn lacking(components: &Components, others: usize) -> usize {
 fn gone(members: &[Member]) -> Vec<(String, String)> {
     let gone = members.iter().filter(|m| m.status != MemberStatus::Alive);
     let described = gone.filter_map(|member| {
-        let addr = member.says.server()?.rpc_addr;
+        let addr = member.info.server()?.rpc_addr;
         let state = format!("{addr}, {}", member.status.as_str());
-        Some((member.says.name.to_string(), state))
+        Some((member.info.name.to_string(), state))
     });
     let mut gone: Vec<(String, String)> = described.collect();
     gone.sort();

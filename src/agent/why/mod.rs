@@ -59,12 +59,12 @@ pub(crate) async fn run(components: Arc<Components>) {
         let stall = facts.stall_warning();
         warnings.set(WarningCode::ReplicationStalled, stall);
         publish(&components.why.findings, diagnosis.findings);
-        let said = diagnosis.said;
-        let is_ready = said.reason == Reason::Ready;
+        let readiness = diagnosis.readiness;
+        let is_ready = readiness.reason == Reason::Ready;
         arrival.take_if(|_| is_ready);
         components
             .why
-            .publish(said, facts.cluster.is_some(), components.host.now_ms());
+            .publish(readiness, facts.cluster.is_some(), components.host.now_ms());
         tokio::select! {
             () = events.next() => {}
             _ = tick.tick(), if is_ready => {}

@@ -57,8 +57,8 @@ pub(crate) async fn of_servers(
         .probe(peers.table(|table, _| table.servers().collect()))
         .await;
     let reasons = members.iter().filter_map(|member| {
-        let server = member.says.server()?;
-        let said = match own.clone().filter(|_| member.says.node_id == own_id) {
+        let server = member.info.server()?;
+        let readiness = match own.clone().filter(|_| member.info.node_id == own_id) {
             Some(own) => Ok(own),
             None if member.status == MemberStatus::Alive => {
                 peers.table(|table, _| table.reason(server.raft_id))
@@ -69,10 +69,10 @@ pub(crate) async fn of_servers(
             )),
         };
         Some(ServerWord {
-            name: member.says.name.to_string(),
-            node_id: member.says.node_id,
+            name: member.info.name.to_string(),
+            node_id: member.info.node_id,
             address: server.rpc_addr,
-            said,
+            readiness,
         })
     });
     let mut reasons: Vec<ServerWord> = reasons.collect();

@@ -27,7 +27,7 @@ pub(super) fn add_facts(facts: &mut Facts, components: &Components, raft: &Raft,
     facts.stall = stall(components, status, &facts.slow_disks);
     let listed = status.peer(status.id).map(|own| own.peer.name.as_str());
     let holder = holder(&members, status.id, listed);
-    facts.is_copy = holder.is_some_and(|holder| holder.says.node_id != own.node_id);
+    facts.is_copy = holder.is_some_and(|holder| holder.info.node_id != own.node_id);
     if let Some((_, leader)) = &status.leader {
         // The leader may have changed since the others were asked.
         facts.reported.retain(|name, _| *name == leader.name);
@@ -60,21 +60,21 @@ fn stall(components: &Components, status: &Status, slow_disks: &[String]) -> Opt
 
 fn listed_clients(components: &Components, members: &[Member]) -> Vec<String> {
     let listed = &components.evidence.borrow().listed;
-    let clients = alive(members).filter(|member| member.says.server().is_none());
-    let clients = clients.filter(|member| listed.contains(&member.says.gossip_addr));
-    clients.map(|member| member.says.name.to_string()).collect()
+    let clients = alive(members).filter(|member| member.info.server().is_none());
+    let clients = clients.filter(|member| listed.contains(&member.info.gossip_addr));
+    clients.map(|member| member.info.name.to_string()).collect()
 }
 
 /// The cluster of the other members, if none of its servers is alive, and its live clients.
 fn lost_cluster(members: &[Member]) -> Option<LostCluster> {
     let served: BTreeSet<_> = alive_servers(members)
-        .map(|(server, _)| server.says.cluster)
+        .map(|(server, _)| server.info.cluster)
         .collect();
-    let mut clusters = members.iter().filter_map(|member| member.says.cluster);
+    let mut clusters = members.iter().filter_map(|member| member.info.cluster);
     let cluster = clusters.find(|cluster| !served.contains(&Some(*cluster)))?;
-    let clients = alive(members).filter(|member| member.says.cluster == Some(cluster));
+    let clients = alive(members).filter(|member| member.info.cluster == Some(cluster));
     Some(LostCluster {
         id: cluster,
-        clients: clients.map(|client| client.says.name.to_string()).collect(),
+        clients: clients.map(|client| client.info.name.to_string()).collect(),
     })
 }

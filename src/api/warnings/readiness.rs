@@ -26,9 +26,9 @@ pub fn is_settling(reason: Reason, held: Duration) -> bool {
 }
 
 /// Logs the reason with its advice, and the other findings in the field `also`.
-pub fn log_readiness(said: &Readiness, findings: &[Finding], is_settling: bool) {
-    let reason = said.reason;
-    let detail = &said.line;
+pub fn log_readiness(readiness: &Readiness, findings: &[Finding], is_settling: bool) {
+    let reason = readiness.reason;
+    let detail = &readiness.line;
     if reason == Reason::Ready {
         return info!(target: "agent", %reason, detail, "agent is ready");
     }
@@ -41,7 +41,8 @@ pub fn log_readiness(said: &Readiness, findings: &[Finding], is_settling: bool) 
         return info!(target: "agent", %reason, detail, advice, "agent is not ready");
     }
     let advice = first.map(Problem::advice);
-    let others = problems.map(|problem| format!("{}: {}", problem.said.reason, problem.said.line));
+    let others =
+        problems.map(|problem| format!("{}: {}", problem.readiness.reason, problem.readiness.line));
     let also = others.reduce(|earlier, next| format!("{earlier}; {next}"));
     warn!(target: "agent", %reason, detail, advice, also, "agent is not ready");
 }

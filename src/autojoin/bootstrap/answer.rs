@@ -6,8 +6,8 @@
 //! sent.
 
 use super::{
-    Answer, Ballot, Expectation, Ledger, LedgerState, Message, No, Proposal, ProposalStatus, Raft,
-    Says, View,
+    Answer, Ballot, Body, Expectation, Ledger, LedgerState, Message, No, Proposal, ProposalStatus,
+    Raft, View,
 };
 
 /// The result of handling a message. The caller must sync the new [`Ledger`] to disk **before** it
@@ -25,14 +25,14 @@ pub struct Step {
 /// `view.ledger` must match the bootstrap state on disk. Nothing else may write that state until
 /// the caller has carried out the returned `Step`.
 pub fn answer(view: &View, message: &Message) -> Step {
-    let (write, says) = match message {
-        Message::Ask => (None, Says::Noted),
+    let (write, body) = match message {
+        Message::Ask => (None, Body::Noted),
         Message::AskAbout(proposal) => {
             let (write, fate) = proposal_status(view, proposal);
-            (write, Says::Fate(fate))
+            (write, Body::Fate(fate))
         }
         Message::Prepare(proposal) => prepare(view, proposal),
-        Message::Over(ballot) => (over(view, *ballot), Says::Noted),
+        Message::Over(ballot) => (over(view, *ballot), Body::Noted),
     };
     let standing = match &write {
         Some(ledger) => view.standing_by(ledger),
@@ -41,21 +41,21 @@ pub fn answer(view: &View, message: &Message) -> Step {
     let answer = Answer {
         from: view.own.server.raft_id,
         standing,
-        says,
+        body,
     };
     Step { write, answer }
 }
 
 /// Handles `Prepare`: promises to support the bootstrap proposal, or declines with a reason. A
 /// server holds at most one promise at a time (rule 7 of `docs/internals/one-cluster.md`).
-fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Says) {
+fn prepare(view: &View, proposal: &Proposal) -> (Option<Ledger>, Body) {
     let cluster = proposal.cluster;
-    let yes = Says::Yes {
+    let yes = Body::Yes {
         cluster,
         electorate: view.electorate(),
     };
     match reason_to_decline(view, proposal) {
-        Some(why) => (None, Says::No { cluster, why }),
+        Some(why) => (None, Body::No { cluster, why }),
         None if view.ledger.bound() == Some(proposal) => (None, yes),
         None => {
             // Drop any promise to support an earlier attempt by the same proposer. A proposer

@@ -120,7 +120,7 @@ pub fn obstacle_once_blank(mut view: View) -> Option<Waiting> {
     for peer in view.peers.values_mut() {
         peer.announced = None;
         peer.contact = Contact::Answered;
-        peer.last_said = Some(BootstrapState::Blank);
+        peer.last_state = Some(BootstrapState::Blank);
         // A server without the setting takes part in another's proposal.
         if !view.own.expectation.is_set() {
             view.own.expectation = peer.expectation;

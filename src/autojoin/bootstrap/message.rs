@@ -86,12 +86,12 @@ pub struct Answer {
     /// The responder's state after handling the message.
     pub standing: BootstrapState,
     /// The request-specific part of the response.
-    pub says: Says,
+    pub body: Body,
 }
 
 /// The request-specific part of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Says {
+pub enum Body {
     /// Acknowledges `Ask` or `Over`.
     Noted,
     /// The response to `AskAbout`.

@@ -121,7 +121,7 @@ pub use admission::{Admission, SenderCluster, Shut, admit};
 pub use answer::{Step, answer};
 pub use decide::{Change, Decision, Draft, Question, decide, obstacle_once_blank};
 pub use ledger::{Ledger, LedgerState};
-pub use message::{Answer, BootstrapState, Message, No, ProposalStatus, Says};
+pub use message::{Answer, Body, BootstrapState, Message, No, ProposalStatus};
 pub use proposal::{Ballot, MEMBERS_MAX, Proposal, Server};
 pub use succession::{Follower, Offer, Predecessors, ReplacementDecision, consider};
 pub use tally::{Aborted, Tally, Verdict};

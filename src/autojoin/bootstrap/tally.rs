@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_base::types::{ClusterId, NodeName, RaftId};
 
 use super::view::length;
-use super::{Answer, Draft, Ledger, LedgerState, No, Proposal, Safety, Says, Server, View};
+use super::{Answer, Body, Draft, Ledger, LedgerState, No, Proposal, Safety, Server, View};
 
 /// The responses collected for one bootstrap proposal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -118,14 +118,14 @@ impl Tally {
         if !self.asked.iter().any(|s| s.raft_id == answer.from) {
             return;
         }
-        match answer.says {
-            Says::Yes {
+        match answer.body {
+            Body::Yes {
                 cluster,
                 electorate,
             } if cluster == self.proposal.cluster => {
                 self.yes.insert(answer.from, electorate);
             }
-            Says::No { cluster, why } if cluster == self.proposal.cluster => {
+            Body::No { cluster, why } if cluster == self.proposal.cluster => {
                 self.no.insert(answer.from, why);
             }
             _ => {}

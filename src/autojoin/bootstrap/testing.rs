@@ -46,7 +46,7 @@ pub(super) fn peer(n: u128) -> Peer {
         announced: None,
         status: MemberStatus::Alive,
         contact: Contact::Answered,
-        last_said: Some(BootstrapState::Blank),
+        last_state: Some(BootstrapState::Blank),
     }
 }
 

@@ -86,7 +86,7 @@ pub struct Peer {
     /// Whether the server answers on the server port.
     pub contact: Contact,
     /// The bootstrap state that the server reported when it last answered a query.
-    pub last_said: Option<BootstrapState>,
+    pub last_state: Option<BootstrapState>,
 }
 
 /// The outcome of the latest query for a server's bootstrap state.
@@ -96,7 +96,7 @@ pub enum Contact {
     Unasked,
     /// The server did not respond. Its state is unknown, so it may be in a cluster.
     Silent,
-    /// The server responded, so [`Peer::last_said`] is current.
+    /// The server responded, so [`Peer::last_state`] is current.
     Answered,
 }
 
@@ -147,7 +147,7 @@ pub enum Raft {
 /// servers must not block the next one.
 pub fn is_ignored_by_restore(peer: &Peer, safety: Safety, ledger: &Ledger) -> bool {
     let is_in_cluster = matches!(
-        peer.last_said,
+        peer.last_state,
         Some(BootstrapState::InCluster(_) | BootstrapState::Heard(_))
     );
     let is_member = ledger
@@ -184,7 +184,7 @@ impl View {
     pub fn clusters(&self) -> BTreeMap<ClusterId, bool> {
         let mut known: BTreeMap<ClusterId, bool> = BTreeMap::new();
         for peer in self.peers.values() {
-            match peer.last_said {
+            match peer.last_state {
                 Some(BootstrapState::InCluster(cluster)) => known.insert(cluster, true),
                 Some(BootstrapState::Heard(cluster)) => {
                     known.entry(cluster).or_insert(false);
@@ -305,11 +305,11 @@ impl View {
             MemberStatus::Alive => true,
             MemberStatus::Failed => match self.own.safety {
                 Safety::Strict => true,
-                Safety::Majority => peer.last_said != Some(BootstrapState::Blank),
+                Safety::Majority => peer.last_state != Some(BootstrapState::Blank),
                 Safety::Open => false,
             },
             MemberStatus::Leaving | MemberStatus::Left => {
-                peer.last_said.and_then(BootstrapState::attempt).is_some()
+                peer.last_state.and_then(BootstrapState::attempt).is_some()
             }
         }
     }
@@ -327,7 +327,7 @@ impl Peer {
     /// `docs/internals/one-cluster.md`).
     pub fn standing(&self) -> Option<BootstrapState> {
         match self.contact {
-            Contact::Answered => self.last_said,
+            Contact::Answered => self.last_state,
             Contact::Unasked | Contact::Silent => None,
         }
     }

@@ -18,9 +18,9 @@ impl Table {
     ///
     /// Once a server is in a cluster, those without one are left out. They may never be admitted.
     pub fn servers(&self) -> impl Iterator<Item = Probe> {
-        let is_formed = self.alive().any(|row| row.member.says.cluster.is_some());
+        let is_formed = self.alive().any(|row| row.member.info.cluster.is_some());
         self.alive()
-            .filter(move |row| !is_formed || row.member.says.cluster.is_some())
+            .filter(move |row| !is_formed || row.member.info.cluster.is_some())
             .map(|row| row.probe(Question::Reason))
     }
 
@@ -35,14 +35,15 @@ impl Table {
     pub fn rank(&mut self, mut random: impl FnMut() -> u32) {
         self.rows.sort_by_cached_key(|row| {
             let history = &row.history;
-            let said = history
+            let readiness = history
                 .reason
                 .as_ref()
                 .filter(|_| history.failure.is_none());
-            let is_led =
-                said.is_some_and(|said| matches!(said.reason, Reason::Ready | Reason::Formed));
+            let is_led = readiness.is_some_and(|readiness| {
+                matches!(readiness.reason, Reason::Ready | Reason::Formed)
+            });
             let distance = history.took.as_millis() / LATENCY_STEP.as_millis();
-            (!is_led, said.is_none(), distance, random())
+            (!is_led, readiness.is_none(), distance, random())
         });
     }
 
@@ -55,7 +56,9 @@ impl Table {
     pub fn choose(&mut self, probed: &[Probe]) -> Option<Result<ServerReport, String>> {
         let told = |table: &Self, probe: &Probe| {
             let by = probe.addr.to_string();
-            table.reason(probe.to).map(|said| ServerReport { by, said })
+            table
+                .reason(probe.to)
+                .map(|readiness| ServerReport { by, readiness })
         };
         let badness = |told: &Result<ServerReport, String>| {
             let is = |test: fn(&ServerReport) -> bool| told.as_ref().is_ok_and(test);
@@ -90,7 +93,7 @@ mod tests {
     #[test]
     fn server_without_a_cluster_is_asked_only_while_no_live_one_has_any() {
         let mut blank = server(1, "blank", MemberStatus::Alive);
-        Arc::make_mut(&mut blank.says).cluster = None;
+        Arc::make_mut(&mut blank.info).cluster = None;
         for (status, asked) in [(MemberStatus::Alive, 2), (MemberStatus::Failed, 1)] {
             let members = [blank.clone(), server(2, "member", status)];
             let mut table = Table::default();

@@ -144,7 +144,7 @@ struct History {
 
 impl Row {
     fn cluster(&self) -> Option<ClusterId> {
-        self.member.says.cluster
+        self.member.info.cluster
     }
 
     const fn probe(&self, question: Question) -> Probe {
@@ -168,9 +168,9 @@ impl Table {
         now: Duration,
         mut place: impl FnMut(usize) -> usize,
     ) {
-        let others = members.iter().filter(|member| member.says.node_id != own);
+        let others = members.iter().filter(|member| member.info.node_id != own);
         let servers: Vec<_> = others
-            .filter_map(|member| Some((member, member.says.server()?)))
+            .filter_map(|member| Some((member, member.info.server()?)))
             .collect();
         self.rows
             .retain(|row| servers.iter().any(|(_, role)| role.raft_id == row.id));
@@ -180,7 +180,7 @@ impl Table {
             // for a while. The old and new members share a raft id, and therefore a row. Do not let
             // the dead member overwrite that row.
             let is_outdated = |row: &Row| {
-                row.member.says.node_id != member.says.node_id
+                row.member.info.node_id != member.info.node_id
                     && !is_alive
                     && members.contains(&row.member)
             };
@@ -199,7 +199,7 @@ impl Table {
             // If the peer has `bootstrap_expect` set and no cluster yet, it should query us once a
             // second. Track those queries: if none arrive, our port is probably blocked.
             let should_call = is_alive
-                && member.says.cluster.is_none()
+                && member.info.cluster.is_none()
                 && role.expect.is_some()
                 && !role.bootstrap;
             history.bootstrap_message_at =
@@ -236,8 +236,8 @@ impl Table {
             (history.probed_at, history.took) = (Some(sent), now.saturating_sub(sent));
         }
         match (result, probe.question) {
-            (Ok(Answer::Reason(said)), _) => history.reason = Some(said),
-            (Ok(Answer::Standing(said)), _) => self.note_standing(probe.to, Some(said), now),
+            (Ok(Answer::Reason(readiness)), _) => history.reason = Some(readiness),
+            (Ok(Answer::Standing(state)), _) => self.note_standing(probe.to, Some(state), now),
             (Ok(Answer::Leader(leader)), _) => {
                 let [_, last] = mem::take(&mut history.leaders);
                 history.leaders = [last, leader];
@@ -293,8 +293,9 @@ impl Table {
                 ..
             }) => Err(why.error.clone()),
             Some(History {
-                reason: Some(said), ..
-            }) => Ok(said.clone()),
+                reason: Some(readiness),
+                ..
+            }) => Ok(readiness.clone()),
             _ => Err("the server has not answered yet".to_owned()),
         }
     }

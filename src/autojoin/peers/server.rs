@@ -138,7 +138,7 @@ impl Table {
     /// Records that a bootstrap message has arrived.
     pub fn note_bootstrap_message(&mut self, from: NodeId, now: Duration) {
         let mut rows = self.rows.iter_mut();
-        if let Some(row) = rows.find(|row| row.member.says.node_id == from) {
+        if let Some(row) = rows.find(|row| row.member.info.node_id == from) {
             row.history.bootstrap_message_at = row.history.bootstrap_message_at.map(|_| now);
         }
     }
@@ -150,7 +150,7 @@ impl Table {
         let late = self
             .alive()
             .filter(|row| row.history.bootstrap_message_at.is_some_and(is_late));
-        late.map(|row| row.member.says.name.to_string()).collect()
+        late.map(|row| row.member.info.name.to_string()).collect()
     }
 
     /// Returns the leader if contact works in only one direction: heartbeats arrive here, but this

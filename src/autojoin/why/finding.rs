@@ -7,7 +7,7 @@ use super::{Facts, Readiness};
 /// What is wrong, and how to repair it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    pub said: Readiness,
+    pub readiness: Readiness,
     /// Tells apart the mistakes that share a reason code.
     pub cause: Option<WarningCode>,
     /// The advice for exactly what was observed, with the real names.
@@ -18,49 +18,49 @@ pub struct Problem {
 
 impl Problem {
     /// A problem of which no more is known than its reason code says.
-    pub const fn new(said: Readiness) -> Self {
+    pub const fn new(readiness: Readiness) -> Self {
         Self {
-            said,
+            readiness,
             cause: None,
             remedy: None,
             repeats: None,
         }
     }
 
-    pub(super) fn with_remedy(said: Readiness, remedy: impl Into<String>) -> Self {
+    pub(super) fn with_remedy(readiness: Readiness, remedy: impl Into<String>) -> Self {
         Self {
             remedy: Some(remedy.into()),
-            ..Self::new(said)
+            ..Self::new(readiness)
         }
     }
 
     pub(super) fn caused_by(
-        said: Readiness,
+        readiness: Readiness,
         cause: WarningCode,
         remedy: impl Into<String>,
     ) -> Self {
         Self {
             cause: Some(cause),
             repeats: Some(cause),
-            ..Self::with_remedy(said, remedy)
+            ..Self::with_remedy(readiness, remedy)
         }
     }
 
     /// The warning `code`, if it is raised, as what keeps the agent from serving.
     pub(super) fn of_warning(reason: Reason, code: WarningCode, facts: &Facts) -> Option<Self> {
         let warning = facts.warnings.get(&code)?;
-        let said = Readiness::new(reason, &warning.line);
-        Some(Self::caused_by(said, code, &warning.advice))
+        let readiness = Readiness::new(reason, &warning.line);
+        Some(Self::caused_by(readiness, code, &warning.advice))
     }
 
     pub(super) fn missing(mut self, names: &[String]) -> Self {
-        self.said.missing = names.to_vec();
+        self.readiness.missing = names.to_vec();
         self
     }
 
     /// The remedy, or else the general advice of the reason code.
     pub fn advice(&self) -> String {
-        let reason = self.said.reason;
+        let reason = self.readiness.reason;
         match &self.remedy {
             Some(remedy) => remedy.clone(),
             None if has_many_causes(reason) => format!(

@@ -84,25 +84,25 @@ pub struct ServerReport {
     /// The server's address.
     pub by: String,
     /// The server's reason.
-    pub said: Readiness,
+    pub readiness: Readiness,
 }
 
 impl ServerReport {
     /// Whether the server is ready to serve requests.
     pub fn is_ready(&self) -> bool {
-        self.said.reason == Reason::Ready
+        self.readiness.reason == Reason::Ready
     }
 
     /// Whether the server passes requests on to a leader, as it does while it waits for its vote.
     pub const fn has_leader(&self) -> bool {
-        matches!(self.said.reason, Reason::Ready | Reason::Formed)
+        matches!(self.readiness.reason, Reason::Ready | Reason::Formed)
     }
 
     /// Whether the server is on its way into or out of the cluster. Its status then says nothing about
     /// the other servers.
     pub const fn is_in_transit(&self) -> bool {
         matches!(
-            self.said.reason,
+            self.readiness.reason,
             Reason::Joining | Reason::Leaving | Reason::Removed
         )
     }
@@ -111,7 +111,7 @@ impl ServerReport {
     /// count.
     pub fn is_leaderless(&self) -> bool {
         matches!(
-            self.said.reason,
+            self.readiness.reason,
             Reason::NoLeader | Reason::QuorumLost | Reason::PortUnreached
         )
     }
@@ -201,7 +201,7 @@ pub struct ServerWord {
     /// The address that was queried.
     pub address: SocketAddr,
     /// The server's readiness status, or the error from requesting it.
-    pub said: Result<Readiness, String>,
+    pub readiness: Result<Readiness, String>,
 }
 
 /// What a source is doing.

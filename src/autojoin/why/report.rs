@@ -14,7 +14,7 @@ pub struct Report {
     /// The agent's node name.
     pub node: String,
     /// The reason code and its message.
-    pub said: Readiness,
+    pub readiness: Readiness,
     /// How long the agent has been reporting the current reason code. The time keeps running if
     /// only the message text changes.
     pub held: Duration,
@@ -48,12 +48,12 @@ impl Report {
 
     /// Whether the agent is ready to serve requests.
     pub fn is_ready(&self) -> bool {
-        self.said.reason == Reason::Ready
+        self.readiness.reason == Reason::Ready
     }
 
     /// Formats the readiness status as `code: message`. The line is shown to health probes, in the
     /// log, and to a service manager such as systemd.
     pub fn line(&self) -> String {
-        format!("{}: {}", self.said.reason, self.said.line)
+        format!("{}: {}", self.readiness.reason, self.readiness.line)
     }
 }

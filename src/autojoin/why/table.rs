@@ -109,7 +109,7 @@ impl Scope {
 #[derive(Debug)]
 pub struct Diagnosis {
     /// The reason: that of the first finding, or `ready` if there is none.
-    pub said: Readiness,
+    pub readiness: Readiness,
     /// The checks that have not passed, in order. Of several with one reason code only the first is
     /// listed, because the later ones describe its effects.
     pub findings: Vec<Finding>,
@@ -122,27 +122,31 @@ pub fn diagnose(facts: &Facts) -> Diagnosis {
         let Some(problem) = (check.run)(facts) else {
             continue;
         };
-        let has_code = |earlier: &Finding| earlier.problem.said.reason == problem.said.reason;
+        let has_code =
+            |earlier: &Finding| earlier.problem.readiness.reason == problem.readiness.reason;
         if !findings.iter().any(has_code) {
             findings.push(Finding {
                 check: check.name,
-                is_unknown: problem.said.reason == Reason::Looking,
+                is_unknown: problem.readiness.reason == Reason::Looking,
                 problem: with_reset_command(problem, facts),
             });
         }
     }
-    let said = match (findings.first(), facts.cluster) {
-        (Some(first), _) => first.problem.said.clone(),
+    let readiness = match (findings.first(), facts.cluster) {
+        (Some(first), _) => first.problem.readiness.clone(),
         (None, Some(cluster)) => words::ready(cluster, facts.stall.as_ref()),
         (None, None) => Readiness::plain(Reason::Looking),
     };
-    Diagnosis { said, findings }
+    Diagnosis {
+        readiness,
+        findings,
+    }
 }
 
 /// Advice that is general, or comes from another machine, knows no paths. The command has to work as
 /// it is printed.
 fn with_reset_command(mut problem: Problem, facts: &Facts) -> Problem {
-    let may_need_reset = match problem.said.reason {
+    let may_need_reset = match problem.readiness.reason {
         // Unless the raft id proves it, the copy may be the other agent.
         Reason::NodeIdConflict => problem.cause == Some(WarningCode::RaftIdConflict),
         Reason::ClusterConflict

@@ -11,13 +11,13 @@ use super::{
 /// Returns a sample readiness report. It describes a server that needs two more servers to
 /// bootstrap a cluster of three.
 pub fn waiting() -> Report {
-    let said = Readiness {
+    let readiness = Readiness {
         reason: Reason::WaitingForServers,
         line: "1 of 3 servers are here: s1".to_owned(),
         missing: vec!["2 more servers".to_owned()],
     };
     Report {
-        said: said.clone(),
+        readiness: readiness.clone(),
         held: Duration::from_millis(12_345),
         since_ms: 1_735_787_045_678,
         is_formed: false,
@@ -58,7 +58,7 @@ pub fn waiting() -> Report {
         findings: vec![Finding {
             check: "bootstrap",
             is_unknown: false,
-            problem: Problem::with_remedy(said, "Start the others."),
+            problem: Problem::with_remedy(readiness, "Start the others."),
         }],
         warnings: [(
             WarningCode::UdpBlocked,

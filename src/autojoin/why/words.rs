@@ -39,7 +39,7 @@ pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Readiness {
 
 /// Appends a note about slow `retry_join` entries to the message. The note looks like "no answer
 /// for 10 s or more from ...". The time is rounded down so that the message rarely changes.
-pub(super) fn with_silent_sources(mut said: Readiness, asked: &[&Source]) -> Readiness {
+pub(super) fn with_silent_sources(mut readiness: Readiness, asked: &[&Source]) -> Readiness {
     let step_of = |source: &Source| {
         let busy = source.busy_for?;
         SILENT_STEPS.into_iter().find(|step| busy >= *step)
@@ -52,17 +52,17 @@ pub(super) fn with_silent_sources(mut said: Readiness, asked: &[&Source]) -> Rea
         _ => source.name.clone(),
     };
     if let Some(least) = asked.iter().filter_map(|source| step_of(source)).min() {
-        said.line = format!(
+        readiness.line = format!(
             "{}; no answer for {} s or more from {}",
-            said.line,
+            readiness.line,
             least.as_secs(),
             short_list(silent.map(subject))
         );
     }
-    let is_new = |name: &String| !said.missing.contains(name);
+    let is_new = |name: &String| !readiness.missing.contains(name);
     let news: Vec<String> = names.into_iter().filter(is_new).collect();
-    said.missing.extend(news);
-    said
+    readiness.missing.extend(news);
+    readiness
 }
 
 /// Builds the readiness message of an agent that was refused at a join address.
@@ -76,9 +76,9 @@ pub(super) fn refused(refusal: &Refused) -> Readiness {
 
 /// If servers are missing, appends what each `provider=auto` entry searched. The servers may all be
 /// running, but outside of what its query covers.
-pub(super) fn with_auto_queries(mut said: Readiness, facts: &Facts) -> Readiness {
+pub(super) fn with_auto_queries(mut readiness: Readiness, facts: &Facts) -> Readiness {
     let lacks_servers = matches!(
-        said.reason,
+        readiness.reason,
         Reason::DiscoveryEmpty | Reason::OnlySelf | Reason::NoServers | Reason::WaitingForServers
     );
     for (entry, notes) in &facts.lookups {
@@ -93,19 +93,19 @@ pub(super) fn with_auto_queries(mut said: Readiness, facts: &Facts) -> Readiness
                  use `provider=auto tag_key=role tag_value=CLUSTER-server`"
             )
         };
-        said = said.and(&format!("`provider=auto` searched only {searched}"));
+        readiness = readiness.and(&format!("`provider=auto` searched only {searched}"));
     }
-    said
+    readiness
 }
 
 /// Builds the readiness message of an agent that is leaving the cluster. `stages` lists the steps
 /// completed so far.
 pub(super) fn leaving(stages: &[String]) -> Readiness {
-    let mut said = Readiness::plain(Reason::Leaving);
+    let mut readiness = Readiness::plain(Reason::Leaving);
     if !stages.is_empty() {
-        said.line = format!("{}: {}", said.line, stages.join(" > "));
+        readiness.line = format!("{}: {}", readiness.line, stages.join(" > "));
     }
-    said
+    readiness
 }
 
 /// Builds the readiness message of an agent whose cluster has no leader.
@@ -155,21 +155,21 @@ pub(super) fn port_unreached(not_calling: &[String]) -> Readiness {
 /// Builds a client's readiness message by quoting the status that a server reported.
 pub(super) fn told(told: &ServerReport) -> Readiness {
     Readiness {
-        line: format!("the server at {} says: {}", told.by, told.said.line),
-        ..told.said.clone()
+        line: format!("the server at {} says: {}", told.by, told.readiness.line),
+        ..told.readiness.clone()
     }
 }
 
 /// Builds the readiness message of a client that knows no live server. `gone` lists the known
 /// servers that are no longer alive.
 pub(super) fn no_servers(gone: &[(String, String)]) -> Readiness {
-    let mut said = Readiness::plain(Reason::NoServers);
+    let mut readiness = Readiness::plain(Reason::NoServers);
     if !gone.is_empty() {
         let known = gone.iter().map(|(name, state)| format!("{name} ({state})"));
-        said.line = format!("{}; known servers: {}", said.line, short_list(known));
-        said.missing = gone.iter().map(|(name, _)| name.clone()).collect();
+        readiness.line = format!("{}; known servers: {}", readiness.line, short_list(known));
+        readiness.missing = gone.iter().map(|(name, _)| name.clone()).collect();
     }
-    said
+    readiness
 }
 
 /// Builds the readiness message of a client that got no answer from any server.

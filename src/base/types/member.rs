@@ -110,7 +110,7 @@ impl MemberStatus {
 pub struct Member {
     /// The member's latest announcement about itself. Copies of the member list share this
     /// allocation.
-    pub says: Arc<Announcement>,
+    pub info: Arc<Announcement>,
     /// The member's status.
     pub status: MemberStatus,
 }

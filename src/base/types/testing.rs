@@ -12,7 +12,7 @@ use super::{Announcement, ClusterId, Member, MemberStatus, NodeId, RaftId, Role,
 /// A simulated member.
 pub fn member(number: u8, name: &str, status: MemberStatus, role: Role) -> Member {
     Member {
-        says: Announcement {
+        info: Announcement {
             node_id: NodeId::new(number.into()),
             name: name.parse().unwrap(),
             datacenter: "dc1".parse().unwrap(),

@@ -112,7 +112,7 @@ async fn force_leave_fails_for_a_running_member() {
 async fn members_are_listed_servers_first() {
     let served = serve_fake().await;
     let rename =
-        |member: &mut Member| Arc::make_mut(&mut member.says).name = "app1".parse().unwrap();
+        |member: &mut Member| Arc::make_mut(&mut member.info).name = "app1".parse().unwrap();
     served
         .node
         .members
@@ -150,7 +150,7 @@ dc=dc1,id=00000000-0000-0000-0000-000000000032,role=node,segment=<default>,vsn=2
         .members
         .lock()
         .unwrap()
-        .retain(|member| member.says.server().is_none());
+        .retain(|member| member.info.server().is_none());
     assert_eq!(run(&served, &["members", "-detailed"]).await, done(table));
 }
 
@@ -177,7 +177,7 @@ async fn ipv6_address_is_bracketed() {
     {
         let mut members = served.node.members.lock().unwrap();
         members.truncate(1);
-        Arc::make_mut(&mut members[0].says).gossip_addr = "[2001:db8::1]:8301".parse().unwrap();
+        Arc::make_mut(&mut members[0].info).gossip_addr = "[2001:db8::1]:8301".parse().unwrap();
     }
     let ran = run(&served, &["members"]).await;
     assert!(

@@ -35,14 +35,14 @@ async fn hung_agent_times_out_with_advice() {
         let ran = run_in(world, captured, args).await;
         assert_eq!(begun.elapsed().as_secs(), WAITS, "{args:?}: {ran:?}");
         assert_eq!((ran.code, ran.stdout.as_str()), (1, ""), "{args:?}");
-        let said = ran.stderr.strip_prefix("Joining 10.0.0.5 (1 of 2)\n");
-        let said = said.unwrap_or(&ran.stderr);
-        assert_eq!(said.lines().count(), 1, "{args:?}: {ran:?}");
+        let output = ran.stderr.strip_prefix("Joining 10.0.0.5 (1 of 2)\n");
+        let output = output.unwrap_or(&ran.stderr);
+        assert_eq!(output.lines().count(), 1, "{args:?}: {ran:?}");
         let what =
             format!(": the agent at {addr} accepts connections but has not responded for 12 s");
-        assert!(said.contains(&what), "{args:?}: {ran:?}");
+        assert!(output.contains(&what), "{args:?}: {ran:?}");
         assert!(
-            said.contains("check whether its process is hung"),
+            output.contains("check whether its process is hung"),
             "{args:?}"
         );
     }

@@ -387,19 +387,19 @@ async fn validate_reads_the_secret_file_if_it_can() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("cluster.secret").display().to_string();
     let settings = format!("secure_join {{ secret_file = {path:?} }}");
-    let says = async |words: &str| {
+    let printed_by = async |words: &str| {
         let ran = validate_server(&settings).await;
         (ran.code, ran.stderr.contains(words))
     };
-    assert_eq!(says("cannot be read").await, (0, true));
-    assert_eq!(says("would not start").await, (0, true));
+    assert_eq!(printed_by("cannot be read").await, (0, true));
+    assert_eq!(printed_by("would not start").await, (0, true));
     run_alone(&["secure-join", "init", &path]).await;
-    assert_eq!(says("secret file").await, (0, false));
+    assert_eq!(printed_by("secret file").await, (0, false));
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
-    assert_eq!(says("would not start").await, (0, false));
-    assert_eq!(says("is open to all users").await, (0, true));
+    assert_eq!(printed_by("would not start").await, (0, false));
+    assert_eq!(printed_by("is open to all users").await, (0, true));
     std::fs::write(&path, "").unwrap();
-    assert_eq!(says("is empty").await, (1, true));
+    assert_eq!(printed_by("is empty").await, (1, true));
 }
 
 #[tokio::test]

@@ -76,7 +76,7 @@ impl Issuer {
         let present = members
             .iter()
             .filter(|member| member.status != MemberStatus::Left);
-        let servers: Vec<_> = present.map(|member| member.says.gossip_addr).collect();
+        let servers: Vec<_> = present.map(|member| member.info.gossip_addr).collect();
         let token = group
             .secrets
             .last()

@@ -22,7 +22,7 @@ pub(super) struct MetClusters(BTreeMap<ClusterId, (Record, Instant)>);
 
 impl MetClusters {
     pub(super) fn add(&mut self, now: Instant, member: &Record) {
-        if let Some(cluster) = member.says.cluster
+        if let Some(cluster) = member.info.cluster
             && (self.0.contains_key(&cluster) || self.0.len() < CLUSTERS_MAX)
         {
             self.0.insert(cluster, (member.clone(), now));

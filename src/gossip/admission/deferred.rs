@@ -23,7 +23,7 @@ pub(super) struct Deferred(BTreeMap<ClusterId, MemberList>);
 
 impl Deferred {
     pub(super) fn add_list(&mut self, mut list: MemberList) {
-        list.others.retain(|record| record.says.cluster.is_some());
+        list.others.retain(|record| record.info.cluster.is_some());
         list.others.truncate(RECORDS_MAX);
         if let Some(cluster) = list.cluster()
             && (self.0.contains_key(&cluster) || self.0.len() < CLUSTERS_MAX)
@@ -35,9 +35,9 @@ impl Deferred {
     /// Stores a member's announcement (its name, address and so on) as a one-member list, to be
     /// merged later. Does nothing if the member has no cluster, if a list from its cluster is
     /// already stored, or if `CLUSTERS_MAX` lists are stored.
-    pub(super) fn add(&mut self, says: Announcement, renewal: u32) {
-        if says.cluster.is_some_and(|it| !self.0.contains_key(&it)) {
-            let (from, others) = (Record::alive(says, renewal), Vec::new());
+    pub(super) fn add(&mut self, info: Announcement, renewal: u32) {
+        if info.cluster.is_some_and(|it| !self.0.contains_key(&it)) {
+            let (from, others) = (Record::alive(info, renewal), Vec::new());
             self.add_list(MemberList { from, others });
         }
     }

@@ -85,7 +85,7 @@ impl Admission {
     /// agent, because both agents need to learn of that conflict.
     pub(crate) fn defer(&mut self, list: &List, theirs: MemberList) -> Option<MemberList> {
         let is_early = self.is_deferring(list)
-            && theirs.from.says.node_id != list.own().node_id
+            && theirs.from.info.node_id != list.own().node_id
             && theirs.cluster().is_some();
         let Some(deferred) = self.deferred.as_mut().filter(|_| is_early) else {
             return Some(theirs);
@@ -97,8 +97,9 @@ impl Admission {
     /// Holds back a gossiped member announcement while this agent waits for results from its
     /// `retry_join` entries. Drops the announcement if the member has no cluster id.
     pub(crate) fn defer_news(&mut self, news: Broadcast) {
-        if let (Some(deferred), Broadcast::Says { says, renewal }) = (&mut self.deferred, news) {
-            deferred.add(says, renewal);
+        if let (Some(deferred), Broadcast::Announced { info, renewal }) = (&mut self.deferred, news)
+        {
+            deferred.add(info, renewal);
         }
     }
 
@@ -139,10 +140,10 @@ impl Admission {
     /// Records the cluster of `partner`, the peer in a member list exchange. This lets a new agent
     /// notice that it has reached two different clusters. Peers in other datacenters are ignored.
     pub(crate) fn meet(&mut self, now: Instant, list: &List, partner: &Record) {
-        let is_local = partner.says.datacenter == list.own().datacenter;
+        let is_local = partner.info.datacenter == list.own().datacenter;
         if list.own().cluster.is_none()
             && is_local
-            && !list.disregards(&partner.says, partner.state)
+            && !list.disregards(&partner.info, partner.state)
         {
             self.met.add(now, partner);
         }
@@ -155,8 +156,8 @@ impl Admission {
     pub(crate) fn outgoing(&self, table: &Table, scope: Scope) -> Option<MemberList> {
         let own = table.list.own().node_id;
         let from = table.record(own)?;
-        let is_other = |record: &Record| record.says.node_id != own;
-        let is_dead_client = |it: &Record| it.state == State::Down && it.says.server().is_none();
+        let is_other = |record: &Record| record.info.node_id != own;
+        let is_dead_client = |it: &Record| it.state == State::Down && it.info.server().is_none();
         let is_recent = |it: &Record| !is_dead_client(it) || it.down_for_s < DOWN_SENT_FOR_S;
         let mut others: Vec<Record> = match scope {
             _ if self.was_ambiguous => self.met.members().cloned().collect(),
@@ -185,11 +186,13 @@ impl Admission {
         let is_deferring = self.is_deferring(&table.list);
         for news in news {
             let (node_id, update) = match news {
-                Broadcast::Says { ref says, .. } if is_deferring && says.cluster.is_some() => {
+                Broadcast::Announced { ref info, .. } if is_deferring && info.cluster.is_some() => {
                     self.defer_news(news);
                     continue;
                 }
-                Broadcast::Says { says, renewal } => (says.node_id, table.apply(says, renewal)),
+                Broadcast::Announced { info, renewal } => {
+                    (info.node_id, table.apply(info, renewal))
+                }
                 Broadcast::Intent(intent) => (intent.node_id, Ok(table.apply_intent(intent))),
             };
             match update {
@@ -209,29 +212,29 @@ impl Admission {
         theirs: MemberList,
     ) -> Result<(), Box<Conflict>> {
         let MemberList { from, others } = theirs;
-        let is_other = |met: &&Record| met.says.cluster != from.says.cluster;
+        let is_other = |met: &&Record| met.info.cluster != from.info.cluster;
         if self.is_ambiguous(now, &table.list)
             && let Some(other) = self.met.members().find(is_other)
         {
             return Err(Box::new(Conflict {
                 kind: ConflictKind::AmbiguousCluster,
-                ours: PeerIdentity::from(&*other.says),
-                theirs: PeerIdentity::from(&*from.says),
+                ours: PeerIdentity::from(&*other.info),
+                theirs: PeerIdentity::from(&*from.info),
                 own: false,
                 refused_by: None,
             }));
         }
-        if let Err(conflict) = rules::admit_partner(&table.list, &from.says) {
-            if table.claimed(&from.says).is_some() {
+        if let Err(conflict) = rules::admit_partner(&table.list, &from.info) {
+            if table.claimed(&from.info).is_some() {
                 table.claims.hold(now, from);
             }
             prune_if_in_other_cluster(table, &conflict);
             return Err(conflict);
         }
-        rules::admit_list(&table.list, &from.says, &others)?;
-        let (partner, mut taught) = (from.says.node_id, Vec::new());
+        rules::admit_list(&table.list, &from.info, &others)?;
+        let (partner, mut taught) = (from.info.node_id, Vec::new());
         for record in std::iter::once(from).chain(others) {
-            let node_id = record.says.node_id;
+            let node_id = record.info.node_id;
             match table.apply_record(record) {
                 Ok(Update::New) => taught.push(node_id),
                 Ok(Update::Old) => {}
@@ -284,9 +287,9 @@ fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
     let theirs = &conflict.theirs;
     if conflict.kind == ConflictKind::Cluster
         && let Some(known) = theirs.node_id.and_then(|node_id| table.list.get(node_id))
-        && known.says.node_id != table.list.own().node_id
-        && (known.says.cluster.is_none() && theirs.cluster.is_some())
-        && (Some(known.says.generation), known.says.gossip_addr) == (theirs.generation, theirs.addr)
+        && known.info.node_id != table.list.own().node_id
+        && (known.info.cluster.is_none() && theirs.cluster.is_some())
+        && (Some(known.info.generation), known.info.gossip_addr) == (theirs.generation, theirs.addr)
     {
         table.prune(known.identity());
     }
@@ -296,7 +299,7 @@ fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
 /// remember that agent's cluster. Some fields are placeholders, so the record is never added to the
 /// member table.
 fn as_record(party: &PeerIdentity) -> Option<Record> {
-    let says = Announcement {
+    let info = Announcement {
         node_id: party.node_id?,
         name: party.name.clone()?,
         datacenter: party.datacenter.clone()?,
@@ -307,5 +310,5 @@ fn as_record(party: &PeerIdentity) -> Option<Record> {
         cluster: party.cluster,
         role: Role::Client,
     };
-    Some(Record::alive(says, 0))
+    Some(Record::alive(info, 0))
 }

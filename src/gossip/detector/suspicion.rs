@@ -192,7 +192,7 @@ mod tests {
 
     use super::*;
     use crate::error::Step;
-    use crate::testing::says;
+    use crate::testing::announcement_of;
 
     fn connect(kind: ErrorKind) -> GossipError {
         GossipError::Connect {
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn only_remote_failures_count_against_suspect() {
-        let suspect = Identity::of(&says("s1", 1), 0);
+        let suspect = Identity::of(&announcement_of("s1", 1), 0);
         let addr = suspect.addr;
         let late = |step: Step| Err(step.timed_out(addr));
         let rows = [

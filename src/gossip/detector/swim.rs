@@ -138,7 +138,7 @@ impl Swim {
             // A new member probes before all have heard of it, and would suspect those. A process
             // that another has replaced gets no answer, so that it finds out.
             let is_replaced = (table.list.get(src.node_id))
-                .is_some_and(|it| it.says.generation >= src.life.generation);
+                .is_some_and(|it| it.info.generation >= src.life.generation);
             if let (Message::Ping(number), true) = (&header.message, is_for_process && !is_replaced)
             {
                 self.send_with(src, Message::Ack(*number), &[]);
@@ -356,15 +356,15 @@ impl Swim {
     pub(crate) fn broadcast(&mut self, table: &Table, news: &Broadcast) {
         let own = self.identity().node_id;
         let (key, urgency) = match news {
-            Broadcast::Says { says, .. }
-                if says.server().is_none() && self.is_in_burst && says.node_id != own =>
+            Broadcast::Announced { info, .. }
+                if info.server().is_none() && self.is_in_burst && info.node_id != own =>
             {
-                ((says.node_id, false), Urgency::Bulk)
+                ((info.node_id, false), Urgency::Bulk)
             }
-            Broadcast::Says { says, .. } if says.server().is_none() => {
-                ((says.node_id, false), Urgency::Low)
+            Broadcast::Announced { info, .. } if info.server().is_none() => {
+                ((info.node_id, false), Urgency::Low)
             }
-            Broadcast::Says { says, .. } => ((says.node_id, false), Urgency::High),
+            Broadcast::Announced { info, .. } => ((info.node_id, false), Urgency::High),
             Broadcast::Intent(intent) => ((intent.node_id, true), Urgency::High),
         };
         if let Some(bytes) = encode_news(news) {
@@ -384,7 +384,7 @@ impl Swim {
         // `List::servers` lacks those that this step has added, which for a new agent are all. This
         // walk is rare, or comes with an exchange of lists that costs more.
         let up = table.list.iter().filter(|it| !it.is_down());
-        let servers = up.filter(|it| it.says.server().is_some());
+        let servers = up.filter(|it| it.info.server().is_some());
         let servers = servers.map(Entry::identity).take(SERVERS_CONTACTED);
         let own = self.identity();
         for server in servers.filter(|it| *it != own) {
@@ -405,8 +405,8 @@ impl Swim {
             return;
         };
         if !entry.is_down() {
-            let (says, renewal) = (Announcement::clone(&entry.says), entry.renewal);
-            self.broadcast(table, &Broadcast::Says { says, renewal });
+            let (info, renewal) = (Announcement::clone(&entry.info), entry.renewal);
+            self.broadcast(table, &Broadcast::Announced { info, renewal });
         }
         if let Some(intent) = entry.intent {
             self.broadcast(table, &Broadcast::Intent(intent));

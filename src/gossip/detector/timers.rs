@@ -49,10 +49,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::testing::says;
+    use crate::testing::announcement_of;
 
     fn probe(token: u8) -> Due {
-        Due::Suspicion(Identity::of(&says("s", token.into()), 0))
+        Due::Suspicion(Identity::of(&announcement_of("s", token.into()), 0))
     }
 
     #[test]

@@ -139,7 +139,7 @@ pub(super) async fn write(
     let cluster = match message.list() {
         // The cluster id in the message header must match the id in the member list. Copy the id
         // from the list, because this agent may have joined a cluster after the list was built.
-        Some(list) => list.from.says.cluster,
+        Some(list) => list.from.info.cluster,
         None => driver.step(|machine, _| machine.own().cluster),
     };
     let frame = match encryption.keys() {
@@ -165,12 +165,12 @@ pub(super) async fn read(
     if message.is_secret() && !header.is_encrypted() {
         return Err(StreamError::Unreadable(Mismatch::Unencrypted));
     }
-    let sender = message.list().map(|list| &list.from.says);
+    let sender = message.list().map(|list| &list.from.info);
     if let Some(key) = body.by {
-        let from = sender.map_or(addr, |says| says.gossip_addr);
+        let from = sender.map_or(addr, |info| info.gossip_addr);
         driver.step(|machine, now| machine.report.key_used(now, from, key));
     }
-    if sender.is_some_and(|says| says.cluster != header.cluster) {
+    if sender.is_some_and(|info| info.cluster != header.cluster) {
         return Err(malformed("message (inconsistent cluster ids)"));
     }
     Ok((message, body.by))

@@ -72,7 +72,7 @@ impl Published {
         // Other changes are logged by the `agent` module.
         for change in roster.changes_since(&before) {
             if let (Some(member), None) = change {
-                let (name, addr) = (&member.says.name, member.says.gossip_addr);
+                let (name, addr) = (&member.info.name, member.info.gossip_addr);
                 info!(member = %name, %addr, "member removed from the member list");
             }
         }

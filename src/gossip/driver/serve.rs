@@ -121,15 +121,15 @@ async fn answer(
         (Message::ListFor(id, _) | Message::Keyring(id, _), _) if id != own => Message::WrongNode,
         (Message::Keyring(_, request), _) => Message::Keys(keyring::answer(driver, request).await),
         (Message::AskPredecessors, _) => Message::Predecessors(driver.with_table(lineage)),
-        (Message::List(list), Some(_)) if !has_our_key(driver, &list.from.says).await => {
+        (Message::List(list), Some(_)) if !has_our_key(driver, &list.from.info).await => {
             return Err(StreamError::Unreadable(Mismatch::WrongKey));
         }
         (Message::List(list), _) => {
-            check_claim(driver, &list.from.says).await;
+            check_claim(driver, &list.from.info).await;
             driver.step(|machine, now| machine.answer(now, *list))
         }
         (Message::ListFor(_, list), _) => {
-            check_claim(driver, &list.from.says).await;
+            check_claim(driver, &list.from.info).await;
             driver.step(|machine, now| machine.answer_addressed(now, *list))
         }
         _ => return Err(malformed("request")),
@@ -141,8 +141,8 @@ async fn answer(
 fn lineage(table: &mut Table) -> Lineage {
     let alive = table.list.servers().filter(|entry| !entry.is_down());
     let servers = alive.filter_map(|entry| {
-        let says = &entry.says;
-        Some((says.node_id, says.gossip_addr, says.server()?.rpc_addr))
+        let info = &entry.info;
+        Some((info.node_id, info.gossip_addr, info.server()?.rpc_addr))
     });
     let servers = servers.take(SERVERS_NAMED).collect();
     (table.list.predecessors.clone(), servers)

@@ -289,15 +289,15 @@ impl Machine {
     pub(crate) fn answer_addressed(&mut self, now: Instant, theirs: MemberList) -> Message {
         // The whole list of an agent that knows only this one is as short, but accuses nobody.
         let is_ping = matches!(&*theirs.others, [it]
-            if it.says.node_id == self.own().node_id && it.state != State::Alive);
-        let only = is_ping.then_some(theirs.from.says.node_id);
+            if it.info.node_id == self.own().node_id && it.state != State::Alive);
+        let only = is_ping.then_some(theirs.from.info.node_id);
         self.answer_with(now, theirs, only)
     }
 
     fn answer_with(&mut self, now: Instant, theirs: MemberList, only: Option<NodeId>) -> Message {
         let scope = match only {
             Some(only) => Scope::Only(only),
-            None if theirs.from.says.server().is_some() => Scope::All,
+            None if theirs.from.info.server().is_some() => Scope::All,
             None => Scope::Recent,
         };
         let declined = self.push_pull(now, |it| it.accept(theirs)).err();
@@ -437,7 +437,7 @@ impl Machine {
                 .table
                 .list
                 .servers()
-                .filter(|it| it.says.gossip_addr == from);
+                .filter(|it| it.info.gossip_addr == from);
             let left = there.find(|it| it.member().status == MemberStatus::Left);
             self.locked_out = left.map(Entry::identity).or(self.locked_out);
         }
@@ -448,7 +448,7 @@ impl Machine {
     pub(crate) fn doubt_keys(&mut self, addr: SocketAddr) {
         let mut up = self.table.list.iter().filter(|it| !it.is_down());
         let host = addr.ip().to_canonical();
-        self.effects.doubts_keys |= up.any(|it| it.says.gossip_addr.ip() == host);
+        self.effects.doubts_keys |= up.any(|it| it.info.gossip_addr.ip() == host);
     }
 
     pub(crate) fn counters(&self) -> Counters {

@@ -34,11 +34,11 @@ impl PushPull<'_> {
     /// Merges the member list that a peer sent in its request. If the list is not merged, `Err`
     /// holds the response to send back.
     pub(super) fn accept(mut self, theirs: MemberList) -> Result<(), Message> {
-        let (list, cluster) = (&self.table.list, theirs.from.says.cluster);
+        let (list, cluster) = (&self.table.list, theirs.from.info.cluster);
         if self.phase != Phase::Member {
             return Err(Message::Leaving);
         }
-        if Identity::of(&theirs.from.says, 0) == Identity::of(list.own(), 0) {
+        if Identity::of(&theirs.from.info, 0) == Identity::of(list.own(), 0) {
             return Err(Message::Own);
         }
         if cluster.is_none() && self.admission.is_ambiguous(self.now, list) {
@@ -64,11 +64,11 @@ impl PushPull<'_> {
         match answer {
             Message::List(_) if self.phase == Phase::Left => Err(GossipError::Stopped),
             // The address is no unknown server that the bootstrap would have to wait for.
-            Message::List(list) if self.table.list.disregards(&list.from.says, list.from.state) => {
-                Ok(Partner::Other(list.from.says.node_id))
+            Message::List(list) if self.table.list.disregards(&list.from.info, list.from.state) => {
+                Ok(Partner::Other(list.from.info.node_id))
             }
             Message::List(list) => {
-                let partner = Partner::Other(list.from.says.node_id);
+                let partner = Partner::Other(list.from.info.node_id);
                 self.admission.meet(self.now, &self.table.list, &list.from);
                 self.merge(*list).map(|()| partner).map_err(refused)
             }
@@ -90,7 +90,7 @@ impl PushPull<'_> {
         let Message::List(list) = answer else {
             return self.handle_response(addr, answer);
         };
-        let partner = Partner::Other(list.from.says.node_id);
+        let partner = Partner::Other(list.from.info.node_id);
         match self.admission.defer(&self.table.list, *list) {
             Some(list) => self.handle_response(addr, Message::List(Box::new(list))),
             None => Ok(partner),
@@ -107,7 +107,7 @@ impl PushPull<'_> {
     }
 
     fn merge(&mut self, list: MemberList) -> Result<(), Box<Conflict>> {
-        let (own, theirs) = (self.table.list.own(), &list.from.says);
+        let (own, theirs) = (self.table.list.own(), &list.from.info);
         if theirs.gossip_addr == own.gossip_addr && theirs.node_id != own.node_id {
             self.report.same_address = Some((theirs.node_id, self.now));
         }

@@ -183,7 +183,7 @@ impl Report {
             && let Some(entry) = list.get(node_id)
             && self.log.allow(LogKey::TcpOnly(node_id), now).is_some()
         {
-            let (node, addr) = (&entry.says.name, entry.says.gossip_addr);
+            let (node, addr) = (&entry.info.name, entry.info.gossip_addr);
             warn!(%node, %addr, "member answers over TCP but not over UDP; is UDP blocked?");
         }
     }
@@ -192,9 +192,9 @@ impl Report {
 /// Returns the name of the member at `addr`. If only one member has that IP address, the port is
 /// ignored, because TCP connections come from ephemeral ports.
 fn name_at(list: &List, addr: SocketAddr) -> Option<&str> {
-    let all = list.roster().iter().map(|entry| &entry.says);
+    let all = list.roster().iter().map(|entry| &entry.info);
     let at_ip: Vec<_> = all.filter(|it| it.gossip_addr.ip() == addr.ip()).collect();
     let mut others = at_ip.iter().filter(|it| it.node_id != list.own().node_id);
     let found = others.find(|it| it.gossip_addr == addr || at_ip.len() == 1);
-    found.map(|says| says.name.as_str())
+    found.map(|info| info.name.as_str())
 }

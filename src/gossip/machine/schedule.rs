@@ -105,7 +105,7 @@ impl Schedule {
 
     pub(super) fn random_alive(&mut self, list: &List) -> Option<SocketAddr> {
         let other = list.sample(&mut self.rng, 1).pop();
-        other.map(|entry| entry.says.gossip_addr)
+        other.map(|entry| entry.info.gossip_addr)
     }
 
     /// Picks a random failed member for a reconnection attempt, if it is this agent's turn. Members

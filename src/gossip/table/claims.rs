@@ -65,20 +65,20 @@ impl Claims {
 
     /// Returns whether to delay admitting a member until its previous address has been probed.
     ///
-    /// The probe is needed if the address in `says` differs from the address saved before this
+    /// The probe is needed if the address in `info` differs from the address saved before this
     /// agent restarted. The first time this happens for a member, the probe is queued in `calls`.
     pub(super) fn waits_for_old_address(
         &mut self,
         now: Instant,
-        says: &Announcement,
+        info: &Announcement,
         calls: &mut Vec<Call>,
     ) -> bool {
-        let former = self.former_addresses.get_mut(&says.node_id);
-        let Some(former) = former.filter(|former| former.addr != says.gossip_addr) else {
+        let former = self.former_addresses.get_mut(&info.node_id);
+        let Some(former) = former.filter(|former| former.addr != info.gossip_addr) else {
             return false;
         };
         if former.called.is_none() {
-            calls.push(Call::CheckOldAddress(former.addr, says.node_id));
+            calls.push(Call::CheckOldAddress(former.addr, info.node_id));
         }
         now.saturating_duration_since(*former.called.get_or_insert(now)) < OLD_ADDRESS_TIMEOUT
     }
@@ -86,13 +86,13 @@ impl Claims {
     /// Stores an announcement from a member's new address, to be applied once the member is gone
     /// from its old address. Only the newest announcement for each node id is kept.
     pub(crate) fn hold(&mut self, now: Instant, claim: Record) {
-        let waiting = self.waiting.get(&claim.says.node_id);
+        let waiting = self.waiting.get(&claim.info.node_id);
         let is_new = waiting.is_none_or(|(_, arrived)| now > *arrived + CLAIM_TTL);
-        if is_new && claim.says.server().is_some() {
-            self.probes.insert(claim.says.node_id, now + PROBE_AFTER);
+        if is_new && claim.info.server().is_some() {
+            self.probes.insert(claim.info.node_id, now + PROBE_AFTER);
         }
-        if waiting.is_none_or(|(known, _)| !known.says.is_newer(&claim.says)) {
-            self.waiting.insert(claim.says.node_id, (claim, now));
+        if waiting.is_none_or(|(known, _)| !known.info.is_newer(&claim.info)) {
+            self.waiting.insert(claim.info.node_id, (claim, now));
         }
     }
 
@@ -115,6 +115,6 @@ impl Claims {
     /// Expired entries are included, because they still prove that a cluster exists. Without them,
     /// this agent might bootstrap a second cluster.
     pub(crate) fn clusters(&self) -> impl Iterator<Item = ClusterId> {
-        self.waiting.values().filter_map(|(it, _)| it.says.cluster)
+        self.waiting.values().filter_map(|(it, _)| it.info.cluster)
     }
 }

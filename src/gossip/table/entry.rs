@@ -18,7 +18,7 @@ pub(super) const LEFT_KEPT: Duration = Duration::from_hours(24);
 #[derive(Debug, Clone)]
 pub(crate) struct Entry {
     /// The member's newest announcement.
-    pub(crate) says: Arc<Announcement>,
+    pub(crate) info: Arc<Announcement>,
     /// How many times the member's process has rejoined after being declared down.
     pub(crate) renewal: u32,
     /// The SWIM incarnation number, which the member increments to refute a suspicion.
@@ -34,9 +34,9 @@ pub(crate) struct Entry {
 
 impl Entry {
     /// Creates the entry for a live member.
-    pub(super) const fn new(says: Arc<Announcement>, renewal: u32) -> Self {
+    pub(super) const fn new(info: Arc<Announcement>, renewal: u32) -> Self {
         Self {
-            says,
+            info,
             renewal,
             incarnation: 0,
             state: State::Alive,
@@ -48,19 +48,19 @@ impl Entry {
 
     /// Creates the entry for a member that is down according to a peer's member list.
     pub(super) fn of_down(record: &Record, now: Instant) -> Self {
-        let mut entry = Self::new(Arc::clone(&record.says), record.renewal);
+        let mut entry = Self::new(Arc::clone(&record.info), record.renewal);
         entry.observe(record.renewal, 0, record.state, now);
         entry.backdate(record.down_for_s);
         entry.intent = record.intent;
         entry
     }
 
-    /// Returns a copy of this entry with `says` as its announcement. The member must not have
-    /// restarted between the two announcements. The gossip address in `says` is ignored, because a
+    /// Returns a copy of this entry with `info` as its announcement. The member must not have
+    /// restarted between the two announcements. The gossip address in `info` is ignored, because a
     /// running process cannot change its address.
-    pub(super) fn with(&self, mut says: Arc<Announcement>) -> Self {
-        Arc::make_mut(&mut says).gossip_addr = self.says.gossip_addr;
-        Self { says, ..*self }
+    pub(super) fn with(&self, mut info: Arc<Announcement>) -> Self {
+        Arc::make_mut(&mut info).gossip_addr = self.info.gossip_addr;
+        Self { info, ..*self }
     }
 
     /// Whether the member has been down for long enough to be removed.
@@ -78,7 +78,7 @@ impl Entry {
 
     /// The member's identity in the failure detector.
     pub(crate) fn identity(&self) -> Identity {
-        Identity::of(&self.says, self.renewal)
+        Identity::of(&self.info, self.renewal)
     }
 
     /// The member's state, as datagrams carry it.
@@ -102,7 +102,7 @@ impl Entry {
     /// The member as users see it.
     pub(crate) fn member(&self) -> Member {
         Member {
-            says: Arc::clone(&self.says),
+            info: Arc::clone(&self.info),
             status: self.status(),
         }
     }
@@ -112,13 +112,13 @@ impl Entry {
         self.state == State::Down
     }
 
-    /// Returns whether the announcement `says` comes from a second process that uses this member's
+    /// Returns whether the announcement `info` comes from a second process that uses this member's
     /// node id. This is the case only if the member is live and the second process has a different
     /// address. A new process at the same address is just a restart.
-    pub(crate) fn is_claimed_by(&self, says: &Announcement) -> bool {
+    pub(crate) fn is_claimed_by(&self, info: &Announcement) -> bool {
         !self.is_down()
-            && says.generation != self.says.generation
-            && says.gossip_addr != self.says.gossip_addr
+            && info.generation != self.info.generation
+            && info.gossip_addr != self.info.gossip_addr
     }
 
     /// Whether the member is down and marked for removal from all member lists, as by
@@ -158,7 +158,7 @@ impl Entry {
         let begun = u64::from(down_for.subsec_nanos() > 0);
         let down_for_s = down_for.as_secs().saturating_add(begun);
         Record {
-            says: Arc::clone(&self.says),
+            info: Arc::clone(&self.info),
             renewal: self.renewal,
             incarnation: self.incarnation,
             state: self.state,

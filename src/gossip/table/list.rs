@@ -55,10 +55,10 @@ pub(crate) struct List {
 }
 
 impl List {
-    pub(super) fn new(says: Announcement) -> Self {
-        let own = Entry::new(Arc::new(says), 0);
+    pub(super) fn new(info: Announcement) -> Self {
+        let own = Entry::new(Arc::new(info), 0);
         let mut list = Self {
-            own: Arc::clone(&own.says),
+            own: Arc::clone(&own.info),
             entries: BTreeMap::new(),
             names: BTreeSet::new(),
             up: Vec::new(),
@@ -148,7 +148,7 @@ impl List {
     /// The servers of the roster.
     pub(crate) fn servers(&self) -> impl Iterator<Item = &Entry> {
         let servers = self.roster.servers().iter();
-        servers.filter_map(|it| self.get(it.says.node_id))
+        servers.filter_map(|it| self.get(it.info.node_id))
     }
 
     /// Whether users see the entry. Members that are marked for removal are hidden. A client that
@@ -161,17 +161,17 @@ impl List {
     /// (`generation`) and address must match. The rejoin count (`renewal`) is ignored.
     pub(crate) fn contains(&self, identity: &Identity) -> bool {
         self.get(identity.node_id).is_some_and(|entry| {
-            entry.says.generation == identity.life.generation
-                && entry.says.gossip_addr == identity.addr
+            entry.info.generation == identity.life.generation
+                && entry.info.gossip_addr == identity.addr
         })
     }
 
-    /// Returns the other members that have the same node name as `says`, including members that are
+    /// Returns the other members that have the same node name as `info`, including members that are
     /// down.
-    pub(super) fn same_name(&self, says: &Announcement) -> impl Iterator<Item = &Entry> {
-        let own_id = says.node_id;
-        self.named(says.name.as_str())
-            .filter(move |it| it.says.node_id != own_id)
+    pub(super) fn same_name(&self, info: &Announcement) -> impl Iterator<Item = &Entry> {
+        let own_id = info.node_id;
+        self.named(info.name.as_str())
+            .filter(move |it| it.info.node_id != own_id)
     }
 
     /// All members with this name, in any case.
@@ -189,23 +189,23 @@ impl List {
     /// still the same node. A server never counts as replaced, because raft may still list it as a
     /// voter; the leader prunes it once raft does not.
     pub(super) fn is_replaced(&self, entry: &Entry) -> bool {
-        let started = |entry: &Entry| (entry.says.generation, entry.says.node_id);
+        let started = |entry: &Entry| (entry.info.generation, entry.info.node_id);
         let is_later = |other: &Entry| {
             !other.is_pruned() && (!other.is_down() || started(other) > started(entry))
         };
         entry.is_down()
-            && entry.says.server().is_none()
-            && self.same_name(&entry.says).any(is_later)
+            && entry.info.server().is_none()
+            && self.same_name(&entry.info).any(is_later)
     }
 
     /// Adds or replaces the entry of a member.
     pub(super) fn insert(&mut self, entry: Entry) {
-        let node_id = entry.says.node_id;
+        let node_id = entry.info.node_id;
         self.take(node_id);
         if node_id == self.own.node_id {
-            self.own = Arc::clone(&entry.says);
+            self.own = Arc::clone(&entry.info);
         }
-        self.names.insert(name_key(&entry.says));
+        self.names.insert(name_key(&entry.info));
         self.index(&entry, true);
         self.entries.insert(node_id, entry);
         self.cluster = self.cluster.or_else(|| self.find_cluster());
@@ -218,7 +218,7 @@ impl List {
 
     fn take(&mut self, node_id: NodeId) {
         if let Some(old) = self.entries.remove(&node_id) {
-            self.names.remove(&name_key(&old.says));
+            self.names.remove(&name_key(&old.info));
             self.index(&old, false);
         }
     }
@@ -241,9 +241,9 @@ impl List {
 
     /// Adds an entry to the indexes that depend on its state, or takes it out.
     fn index(&mut self, entry: &Entry, is_in: bool) {
-        let (node_id, has_left) = (entry.says.node_id, entry.status() == MemberStatus::Left);
-        self.changed.insert(name_key(&entry.says).0);
-        if let Some(cluster) = entry.says.cluster.filter(|_| !has_left) {
+        let (node_id, has_left) = (entry.info.node_id, entry.status() == MemberStatus::Left);
+        self.changed.insert(name_key(&entry.info).0);
+        if let Some(cluster) = entry.info.cluster.filter(|_| !has_left) {
             let count = self.clusters.entry(cluster).or_default();
             *count = count.saturating_add_signed(if is_in { 1 } else { -1 });
             self.clusters.retain(|_, members| *members > 0);
@@ -262,7 +262,7 @@ impl List {
         let changed = std::mem::take(&mut self.changed);
         // A change of one member can hide or reveal the others of its name.
         for name in &changed {
-            let seen = |it: &Entry| (it.says.node_id, self.is_visible(it).then(|| it.member()));
+            let seen = |it: &Entry| (it.info.node_id, self.is_visible(it).then(|| it.member()));
             for (node_id, member) in self.named(name).map(seen).collect::<Vec<_>>() {
                 self.roster.set(node_id, member.as_ref());
             }
@@ -284,7 +284,7 @@ impl List {
     pub(crate) fn members(&self) -> Vec<quorate_base::types::Member> {
         let visible = self.iter().filter(|it| self.is_visible(it));
         let mut members: Vec<_> = visible.map(Entry::member).collect();
-        members.sort_by(|a, b| a.says.name.cmp(&b.says.name));
+        members.sort_by(|a, b| a.info.name.cmp(&b.info.name));
         members
     }
 }
@@ -297,6 +297,6 @@ fn set_sorted<T: Ord>(sorted: &mut Vec<T>, value: T, is_in: bool) {
     }
 }
 
-fn name_key(says: &Announcement) -> (String, NodeId) {
-    (says.name.as_str().to_ascii_lowercase(), says.node_id)
+fn name_key(info: &Announcement) -> (String, NodeId) {
+    (info.name.as_str().to_ascii_lowercase(), info.node_id)
 }

@@ -85,9 +85,9 @@ pub(crate) struct Table {
 
 impl Table {
     /// A table with only this agent.
-    pub(crate) fn new(says: Announcement, now: Instant, failed_kept: Duration) -> Self {
+    pub(crate) fn new(info: Announcement, now: Instant, failed_kept: Duration) -> Self {
         Self {
-            list: List::new(says),
+            list: List::new(info),
             claims: Claims::default(),
             pending: Pending::default(),
             follow_ups: FollowUps::default(),
@@ -117,14 +117,14 @@ impl Table {
 
     /// Replaces this agent's own announcement.
     ///
-    /// While this agent had no cluster id, it may have admitted members of any cluster. If `says`
+    /// While this agent had no cluster id, it may have admitted members of any cluster. If `info`
     /// has a cluster id, members of other clusters are now marked for removal.
-    pub(crate) fn set_own(&mut self, says: Announcement) {
-        let (node_id, ours) = (says.node_id, says.cluster);
-        if let Some(own) = self.list.get(says.node_id) {
-            self.list.insert(own.with(Arc::new(says)));
+    pub(crate) fn set_own(&mut self, info: Announcement) {
+        let (node_id, ours) = (info.node_id, info.cluster);
+        if let Some(own) = self.list.get(info.node_id) {
+            self.list.insert(own.with(Arc::new(info)));
         }
-        for foreign in self.find(|it| it.says.cluster.zip(ours).is_some_and(|(a, b)| a != b)) {
+        for foreign in self.find(|it| it.info.cluster.zip(ours).is_some_and(|(a, b)| a != b)) {
             self.prune(foreign);
         }
         self.pending.spread.push(node_id);
@@ -138,10 +138,10 @@ impl Table {
     /// Applies an announcement from a datagram. On a conflict, the member list is unchanged.
     pub(crate) fn apply(
         &mut self,
-        says: Announcement,
+        info: Announcement,
         renewal: u32,
     ) -> Result<Update, Box<Conflict>> {
-        self.upsert(Record::alive(says, renewal))
+        self.upsert(Record::alive(info, renewal))
     }
 
     /// Merges one record from a peer's member list into the local list. On a conflict, such as a
@@ -170,11 +170,11 @@ impl Table {
         let is_full = self.list.down(entry.status()).len() >= DOWN_MAX;
         !entry.is_expired(self.now, self.failed_kept)
             && !self.is_long_replaced(entry)
-            && (!is_full || entry.says.server().is_some())
+            && (!is_full || entry.info.server().is_some())
     }
 
     fn is_long_replaced(&self, entry: &Entry) -> bool {
-        entry.says.node_id != self.list.own().node_id
+        entry.info.node_id != self.list.own().node_id
             && entry.down_for(self.now) >= REPLACED_KEPT
             && self.list.is_replaced(entry)
     }
@@ -236,29 +236,29 @@ impl Table {
     /// Stores the announcement in `record`, provided that it is newer than the stored announcement
     /// and passes the checks in `rules`.
     fn upsert(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
-        let (says, own) = (&record.says, self.list.own());
+        let (info, own) = (&record.info, self.list.own());
         let is_up = record.state != State::Down;
-        if says.node_id == own.node_id {
+        if info.node_id == own.node_id {
             // If an older process used this agent's node id at another address, that process may
             // still be running. Schedule a member list exchange with its address to find out.
-            if says.generation < own.generation && says.gossip_addr != own.gossip_addr && is_up {
-                self.follow_ups.conflicting = Some(says.gossip_addr);
+            if info.generation < own.generation && info.gossip_addr != own.gossip_addr && is_up {
+                self.follow_ups.conflicting = Some(info.gossip_addr);
             }
-            return rules::admit_own(&self.list, says).map(|()| Update::Old);
+            return rules::admit_own(&self.list, info).map(|()| Update::Old);
         }
-        let (known, calls) = (self.list.get(says.node_id), &mut self.pending.calls);
+        let (known, calls) = (self.list.get(info.node_id), &mut self.pending.calls);
         let has_to_wait = match known {
-            Some(known) if !says.is_newer(&known.says) => return Ok(Update::Old),
-            Some(known) => known.is_claimed_by(says),
-            None => is_up && self.claims.waits_for_old_address(self.now, says, calls),
+            Some(known) if !info.is_newer(&known.info) => return Ok(Update::Old),
+            Some(known) => known.is_claimed_by(info),
+            None => is_up && self.claims.waits_for_old_address(self.now, info, calls),
         };
         if has_to_wait {
             self.claims.hold(self.now, record);
             return Ok(Update::Old);
         }
-        rules::admit(&self.list, says, record.state)?;
-        match known.filter(|known| known.says.generation == says.generation) {
-            Some(known) => self.list.insert(known.with(record.says)),
+        rules::admit(&self.list, info, record.state)?;
+        match known.filter(|known| known.info.generation == info.generation) {
+            Some(known) => self.list.insert(known.with(record.info)),
             None => self.add_process(record),
         }
         Ok(Update::New)
@@ -273,20 +273,20 @@ impl Table {
         // Skip this if the new member is down. Members that are down bypass the name check, so the
         // name may rightfully belong to the live member.
         if record.state != State::Down {
-            let holders = self.list.same_name(&record.says).filter(|it| !it.is_down());
-            let holders = holders.filter(|it| it.says.node_id != self.list.own().node_id);
+            let holders = self.list.same_name(&record.info).filter(|it| !it.is_down());
+            let holders = holders.filter(|it| it.info.node_id != self.list.own().node_id);
             for holder in holders.map(Entry::identity).collect::<Vec<_>>() {
                 self.mark_down(&holder);
             }
         }
         // A scaling group that reuses its names would otherwise fill the list with hidden entries.
-        let former = self.list.same_name(&record.says);
+        let former = self.list.same_name(&record.info);
         let former = former.filter(|it| self.is_long_replaced(it));
-        for node_id in former.map(|it| it.says.node_id).collect::<Vec<_>>() {
+        for node_id in former.map(|it| it.info.node_id).collect::<Vec<_>>() {
             self.list.remove(node_id);
         }
         let identity = record.identity();
-        let mut entry = Entry::new(record.says, record.renewal);
+        let mut entry = Entry::new(record.info, record.renewal);
         // Carry over any leave notice (`intent`) from the entry being replaced. Gossip can arrive
         // out of order, so the notice may be about the restarted process.
         entry.intent = self.list.get(identity.node_id).and_then(|old| old.intent);
@@ -321,7 +321,7 @@ impl Table {
             // meantime. Check that here, because no new announcement will arrive to trigger the
             // usual name check.
             (true, false, Some(entry)) => {
-                let conflict = rules::admit_name(&self.list, &entry.says).err();
+                let conflict = rules::admit_name(&self.list, &entry.info).err();
                 self.pending.conflicts.extend(conflict.map(|it| *it));
             }
             (false, true, _) => self.grant_claim(node_id),
@@ -335,12 +335,12 @@ impl Table {
         self.update_own(|own| own.observe(renewal, 0, state, now));
     }
 
-    /// Returns the live member whose node id is being claimed by the announcement `says`, if any.
+    /// Returns the live member whose node id is being claimed by the announcement `info`, if any.
     /// An announcement is a claim if it comes from a newer process at a different address.
-    pub(crate) fn claimed(&self, says: &Announcement) -> Option<Identity> {
-        let known = self.list.get(says.node_id)?;
-        let is_claim = known.is_claimed_by(says) && says.is_newer(&known.says);
-        (is_claim && says.node_id != self.list.own().node_id).then(|| known.identity())
+    pub(crate) fn claimed(&self, info: &Announcement) -> Option<Identity> {
+        let known = self.list.get(info.node_id)?;
+        let is_claim = known.is_claimed_by(info) && info.is_newer(&known.info);
+        (is_claim && info.node_id != self.list.own().node_id).then(|| known.identity())
     }
 
     /// Declares a member down, unless another process has since taken over its node id.
@@ -389,9 +389,9 @@ impl Table {
             let down = self.list.down(status);
             let oldest = || down.iter().filter_map(|(_, id)| self.list.get(*id));
             let expired = oldest().take_while(|it| it.is_expired(self.now, self.failed_kept));
-            let clients = oldest().filter(|it| it.says.server().is_none());
+            let clients = oldest().filter(|it| it.info.server().is_none());
             let surplus = clients.take(down.len().saturating_sub(DOWN_MAX));
-            let removed: Vec<_> = expired.chain(surplus).map(|it| it.says.node_id).collect();
+            let removed: Vec<_> = expired.chain(surplus).map(|it| it.info.node_id).collect();
             for node_id in removed {
                 self.list.remove(node_id);
                 self.claims.take(self.now, node_id);

@@ -83,9 +83,9 @@ impl Roster {
                 *count = count.saturating_add_signed(step);
             }
         }
-        let is_server = |it: &&Member| it.says.server().is_some();
+        let is_server = |it: &&Member| it.info.server().is_some();
         if old.iter().chain(new).any(|it| is_server(&it)) {
-            let others = self.servers.iter().filter(|it| it.says.node_id != node_id);
+            let others = self.servers.iter().filter(|it| it.info.node_id != node_id);
             self.servers = sorted(others.chain(new.filter(is_server)).cloned().collect());
         }
     }
@@ -96,7 +96,7 @@ impl Roster {
     pub fn of(members: &[Member]) -> Self {
         let mut roster = Self::default();
         for member in members {
-            roster.set(member.says.node_id, Some(member));
+            roster.set(member.info.node_id, Some(member));
         }
         roster
     }
@@ -104,7 +104,7 @@ impl Roster {
 
 fn sorted(mut members: Vec<Member>) -> Arc<[Member]> {
     members.sort_unstable_by(|a, b| {
-        (&a.says.name, a.says.node_id).cmp(&(&b.says.name, b.says.node_id))
+        (&a.info.name, a.info.node_id).cmp(&(&b.info.name, b.info.node_id))
     });
     members.into()
 }

@@ -137,7 +137,7 @@ async fn announcement_too_large_for_a_datagram_is_refused() {
     let error = Gossip::start(config(large.clone())).unwrap_err();
     assert!(matches!(error, GossipError::Large { .. }), "{error}");
     let agent = start(announcement("s1", 1));
-    let error = agent.announce(|says| says.build = large.build.clone());
+    let error = agent.announce(|info| info.build = large.build.clone());
     assert!(matches!(error, Err(GossipError::Large { .. })));
     assert_eq!(agent.own().build, "0.1.0", "the old announcement stands");
 }

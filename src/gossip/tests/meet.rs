@@ -84,10 +84,10 @@ async fn changed_announcement_reaches_all() {
         until(agent, |members| members.len() == 4).await;
     }
     agents[3]
-        .announce(|says| says.cluster = cluster(1))
+        .announce(|info| info.cluster = cluster(1))
         .unwrap();
     for agent in &agents {
-        until(agent, |members| members[3].says.cluster == cluster(1)).await;
+        until(agent, |members| members[3].info.cluster == cluster(1)).await;
     }
 }
 
@@ -116,7 +116,7 @@ async fn agent_that_restarts_elsewhere_is_the_same_member_at_the_new_address() {
     });
     join(&new, &a).await;
     let members = until(&a, |members| {
-        members[1].says.gossip_addr == new.local_addr()
+        members[1].info.gossip_addr == new.local_addr()
     })
     .await;
     assert_eq!(alive(&members), ["s1", "s2"]);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use quorate_base::types::{Announcement, ClusterId, Member, MemberStatus, NodeId};
 use tokio::time::timeout;
 
-use super::testing::{keys, says};
+use super::testing::{announcement_of, keys};
 use super::{ConflictKind, Gossip, GossipConfig, Keys, RefusedBy, SeenConflict, Tuning};
 
 /// Far longer than anything here takes; a test that meets it has failed.
@@ -34,7 +34,7 @@ fn brisk() -> Tuning {
 fn announcement(name: &str, number: u16) -> Announcement {
     Announcement {
         gossip_addr: any_port(),
-        ..says(name, number)
+        ..announcement_of(name, number)
     }
 }
 
@@ -81,7 +81,7 @@ async fn until_status(gossip: &Gossip, name: &str, status: MemberStatus) {
 }
 
 fn status_of(members: &[Member], name: &str) -> Option<MemberStatus> {
-    let member = members.iter().find(|m| m.says.name.as_str() == name);
+    let member = members.iter().find(|m| m.info.name.as_str() == name);
     member.map(|m| m.status)
 }
 
@@ -89,7 +89,7 @@ fn alive(members: &[Member]) -> Vec<&str> {
     members
         .iter()
         .filter(|m| m.status == MemberStatus::Alive)
-        .map(|m| m.says.name.as_str())
+        .map(|m| m.info.name.as_str())
         .collect()
 }
 

@@ -133,7 +133,7 @@ async fn duplicate_node_id_is_reported_to_original_and_third_agent() {
     // Once the original refuses it directly, the duplicate knows that both are running.
     until_told(&twin, RefusedBy::Other).await;
     assert_eq!(alive(&third.members()), ["s1", "s3"]);
-    assert_eq!(third.members()[0].says.gossip_addr, first.local_addr());
+    assert_eq!(third.members()[0].info.gossip_addr, first.local_addr());
     let newcomer = start(announcement("s4", 4));
     join(&newcomer, &third).await;
     until(&first, |members| alive(members) == ["s1", "s3", "s4"]).await;
@@ -152,7 +152,7 @@ async fn moved_agent_joins_after_old_address_fails() {
         ..announcement("s2", 2)
     });
     assert_eq!(new.join(&[a.local_addr()]).await.contacted, []);
-    let moved = |members: &[Member]| members[1].says.gossip_addr == new.local_addr();
+    let moved = |members: &[Member]| members[1].info.gossip_addr == new.local_addr();
     let members = until(&a, moved).await;
     assert_eq!(alive(&members), ["s1", "s2"]);
     until(&new, |members| alive(members) == ["s1", "s2"]).await;

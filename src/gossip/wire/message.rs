@@ -65,8 +65,8 @@ impl MemberList {
     /// among the live members.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         let mut alive = self.others.iter().filter(|it| it.state != State::Down);
-        let own = self.from.says.cluster;
-        own.or_else(|| alive.find_map(|record| record.says.cluster))
+        let own = self.from.info.cluster;
+        own.or_else(|| alive.find_map(|record| record.info.cluster))
     }
 }
 
@@ -247,7 +247,7 @@ mod tests {
         let conflict = Conflict {
             kind: ConflictKind::NodeName,
             ours: PeerIdentity::unknown("10.0.0.1:1".parse().unwrap()),
-            theirs: PeerIdentity::from(&*record("s1", 1).says),
+            theirs: PeerIdentity::from(&*record("s1", 1).info),
             own: true,
             refused_by: None,
         };

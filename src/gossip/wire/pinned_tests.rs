@@ -5,7 +5,7 @@ use quorate_base::types::{Announcement, ClusterId, NodeId, RaftId, Role, ServerR
 use super::swim::State;
 use super::*;
 use crate::identity::Identity;
-use crate::testing::{key, keys, says};
+use crate::testing::{announcement_of, key, keys};
 use crate::{Conflict, ConflictKind, KeyChange, PeerIdentity};
 
 const CLUSTER: Option<ClusterId> = Some(ClusterId::new(7 << 64));
@@ -29,7 +29,7 @@ fn server() -> Announcement {
     Announcement {
         cluster: CLUSTER,
         role,
-        ..says("s", 2)
+        ..announcement_of("s", 2)
     }
 }
 
@@ -44,9 +44,9 @@ fn intent(kind: IntentKind) -> Intent {
 
 #[test]
 fn broadcast_bytes_are_pinned() {
-    let (says, renewal) = (server(), 4);
+    let (info, renewal) = (server(), 4);
     pinned(
-        &encode_news(&Broadcast::Says { says, renewal }).unwrap(),
+        &encode_news(&Broadcast::Announced { info, renewal }).unwrap(),
         "00020173036463316401007f0000010205302e312e30018080808080808080800e0105000a000002\
          ec4001030004",
     );
@@ -57,7 +57,10 @@ fn broadcast_bytes_are_pinned() {
 
 #[test]
 fn probe_bytes_are_pinned() {
-    let (src, dst) = (Identity::of(&says("c", 1), 3), Identity::of(&server(), 4));
+    let (src, dst) = (
+        Identity::of(&announcement_of("c", 1), 3),
+        Identity::of(&server(), 4),
+    );
     let mut bytes = Vec::new();
     for message in [
         swim::Message::Ping(9),
@@ -89,7 +92,7 @@ fn bytes_of_every_swim_message_and_state_are_pinned() {
 
 #[test]
 fn message_bytes_are_pinned() {
-    let from = Record::alive(says("c", 1), 3);
+    let from = Record::alive(announcement_of("c", 1), 3);
     let others = vec![Record {
         incarnation: 6,
         state: State::Down,
@@ -120,7 +123,7 @@ fn message_bytes_are_pinned() {
     let conflict = Conflict {
         kind: ConflictKind::NodeName,
         ours: PeerIdentity::from(&server()),
-        theirs: PeerIdentity::unknown(says("c", 1).gossip_addr),
+        theirs: PeerIdentity::unknown(announcement_of("c", 1).gossip_addr),
         own: true,
         refused_by: None,
     };

@@ -64,9 +64,9 @@ impl Intent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Broadcast {
     /// The announcement of a member.
-    Says {
+    Announced {
         /// The announcement.
-        says: Announcement,
+        info: Announcement,
         /// How many times the member's process has rejoined after being declared down.
         renewal: u32,
     },
@@ -79,7 +79,7 @@ pub(crate) enum Broadcast {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The member's latest announcement.
-    pub(crate) says: Arc<Announcement>,
+    pub(crate) info: Arc<Announcement>,
     /// How many times the member's process has rejoined after being declared down.
     pub(crate) renewal: u32,
     /// The SWIM incarnation number, which the member increments to refute a suspicion.
@@ -94,9 +94,9 @@ pub(crate) struct Record {
 
 impl Record {
     /// The record of a live member.
-    pub(crate) fn alive(says: Announcement, renewal: u32) -> Self {
+    pub(crate) fn alive(info: Announcement, renewal: u32) -> Self {
         Self {
-            says: Arc::new(says),
+            info: Arc::new(info),
             renewal,
             incarnation: 0,
             state: State::Alive,
@@ -107,23 +107,23 @@ impl Record {
 
     /// The member's identity.
     pub(crate) fn identity(&self) -> Identity {
-        Identity::of(&self.says, self.renewal)
+        Identity::of(&self.info, self.renewal)
     }
 }
 
 /// Checks that an announcement fits a datagram.
-pub(crate) fn check_size(says: &Announcement) -> Result<(), GossipError> {
-    let (bytes, max) = (record_bytes(says), RECORD_BYTES_MAX);
+pub(crate) fn check_size(info: &Announcement) -> Result<(), GossipError> {
+    let (bytes, max) = (record_bytes(info), RECORD_BYTES_MAX);
     if bytes > max {
         return Err(GossipError::Large { bytes, max });
     }
     Ok(())
 }
 
-/// Returns the worst-case size of `says`, in bytes, when it is encoded as a [`Broadcast`] broadcast.
-fn record_bytes(says: &Announcement) -> usize {
-    let news = Broadcast::Says {
-        says: says.clone(),
+/// Returns the worst-case size of `info`, in bytes, when it is encoded as a [`Broadcast`] broadcast.
+fn record_bytes(info: &Announcement) -> usize {
+    let news = Broadcast::Announced {
+        info: info.clone(),
         renewal: u32::MAX,
     };
     encode_news(&news).map_or(usize::MAX, |bytes| bytes.len())
@@ -141,7 +141,7 @@ pub(crate) fn parse_news(bytes: &[u8]) -> Result<Broadcast, Malformed> {
         return Err(malformed);
     }
     match postcard::take_from_bytes(bytes) {
-        Ok((Broadcast::Says { says, .. }, _)) if !is_valid(&says) => Err(malformed),
+        Ok((Broadcast::Announced { info, .. }, _)) if !is_valid(&info) => Err(malformed),
         Ok((news, [])) => Ok(news),
         Ok(_) | Err(_) => Err(malformed),
     }
@@ -161,7 +161,7 @@ pub(super) fn take_record(bytes: &mut &[u8]) -> Result<Record, Malformed> {
     // A broadcast is at most one byte longer than the record, so only a long one is measured.
     let is_short = bytes.len() - rest.len() < RECORD_BYTES_MAX;
     *bytes = rest;
-    if is_valid(&record.says) && (is_short || record_bytes(&record.says) <= RECORD_BYTES_MAX) {
+    if is_valid(&record.info) && (is_short || record_bytes(&record.info) <= RECORD_BYTES_MAX) {
         Ok(record)
     } else {
         Err(malformed)
@@ -171,10 +171,10 @@ pub(super) fn take_record(bytes: &mut &[u8]) -> Result<Record, Malformed> {
 /// Returns whether a member's announced addresses and version string are acceptable. An address
 /// such as `0.0.0.0` is invalid, because agents that dialled it would connect to themselves. The
 /// version must be short and printable, because it appears in tables and logs.
-fn is_valid(says: &Announcement) -> bool {
-    let build = says.build.as_bytes();
+fn is_valid(info: &Announcement) -> bool {
+    let build = info.build.as_bytes();
     let is_version = build.len() <= BUILD_BYTES_MAX && build.iter().all(u8::is_ascii_graphic);
-    is_reachable(says.gossip_addr) && is_version
+    is_reachable(info.gossip_addr) && is_version
 }
 
 /// Whether an address has a port and is neither unspecified nor multicast.
@@ -188,7 +188,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::testing::says;
+    use crate::testing::announcement_of;
 
     #[test]
     fn broadcasts_round_trip() {
@@ -197,8 +197,8 @@ mod tests {
             life: Life::default(),
             kind: IntentKind::Leave,
         };
-        let announcement = Broadcast::Says {
-            says: says("s1", 1),
+        let announcement = Broadcast::Announced {
+            info: announcement_of("s1", 1),
             renewal: 3,
         };
         for news in [announcement, Broadcast::Intent(intent)] {
@@ -225,10 +225,10 @@ mod tests {
             ("1 0", false),
             ("\u{202e}1", false),
         ] {
-            let mut announcement = says("s1", 1);
+            let mut announcement = announcement_of("s1", 1);
             announcement.build = build.to_owned();
-            let news = Broadcast::Says {
-                says: announcement,
+            let news = Broadcast::Announced {
+                info: announcement,
                 renewal: 0,
             };
             let bytes = encode_news(&news).unwrap();
@@ -239,10 +239,10 @@ mod tests {
     #[test]
     fn unusable_address_is_malformed() {
         for addr in ["0.0.0.0:1", "127.0.0.1:0", "224.0.0.1:5", "[::]:7"] {
-            let mut announcement = says("s1", 1);
+            let mut announcement = announcement_of("s1", 1);
             announcement.gossip_addr = addr.parse().unwrap();
-            let news = Broadcast::Says {
-                says: announcement,
+            let news = Broadcast::Announced {
+                info: announcement,
                 renewal: 0,
             };
             let bytes = encode_news(&news).unwrap();
@@ -252,11 +252,11 @@ mod tests {
 
     #[test]
     fn oversized_announcement_is_malformed() {
-        let mut announcement = says("s1", 1);
+        let mut announcement = announcement_of("s1", 1);
         announcement.build = "x".repeat(RECORD_BYTES_MAX);
         assert!(record_bytes(&announcement) > RECORD_BYTES_MAX);
-        let news = Broadcast::Says {
-            says: announcement,
+        let news = Broadcast::Announced {
+            info: announcement,
             renewal: 0,
         };
         assert!(parse_news(&encode_news(&news).unwrap()).is_err());
@@ -290,7 +290,7 @@ mod tests {
             let mut rest = &bytes[..];
             if let Ok(record) = take_record(&mut rest) {
                 prop_assert!(rest.len() < bytes.len());
-                prop_assert!(record_bytes(&record.says) <= RECORD_BYTES_MAX);
+                prop_assert!(record_bytes(&record.info) <= RECORD_BYTES_MAX);
             }
         }
     }

@@ -46,10 +46,10 @@ impl From<&Member> for MemberJson {
     /// so these are set to the values that Consul 1.21 reports.
     fn from(member: &Member) -> Self {
         Self {
-            name: member.says.name.to_string(),
-            addr: member.says.gossip_addr.ip().to_string(),
-            port: member.says.gossip_addr.port(),
-            tags: tags(&member.says),
+            name: member.info.name.to_string(),
+            addr: member.info.gossip_addr.ip().to_string(),
+            port: member.info.gossip_addr.port(),
+            tags: tags(&member.info),
             status: member.status.code(),
             protocol_min: 1,
             protocol_max: 5,
@@ -63,19 +63,19 @@ impl From<&Member> for MemberJson {
 
 /// Builds a member's `Tags` map. It contains the tags that Consul clients rely on, and an extra
 /// `cluster` tag.
-fn tags(says: &Announcement) -> BTreeMap<String, String> {
+fn tags(info: &Announcement) -> BTreeMap<String, String> {
     let mut tags: BTreeMap<&str, String> = BTreeMap::from([
-        ("dc", says.datacenter.to_string()),
-        ("id", says.node_id.to_string()),
+        ("dc", info.datacenter.to_string()),
+        ("id", info.node_id.to_string()),
         ("vsn", "2".to_owned()),
         ("vsn_min", "2".to_owned()),
         ("vsn_max", "3".to_owned()),
         // Clients derive features from the version before the colon, and ignore the rest.
-        ("build", format!("{CONSUL_VERSION}:{}", says.build)),
+        ("build", format!("{CONSUL_VERSION}:{}", info.build)),
         ("segment", String::new()),
     ]);
-    tags.extend(says.cluster.map(|id| ("cluster", id.to_string())));
-    match &says.role {
+    tags.extend(info.cluster.map(|id| ("cluster", id.to_string())));
+    match &info.role {
         Role::Client => {
             tags.insert("role", "node".to_owned());
         }
@@ -138,7 +138,7 @@ impl SelfJson {
     /// Builds the response of `/v1/agent/self`. `member` is this agent's own entry in the member
     /// list.
     pub(crate) fn new(own: Own, member: &Member) -> Self {
-        let datacenter = own.says.datacenter.to_string();
+        let datacenter = own.info.datacenter.to_string();
         let primary = own
             .settings
             .get("primary_datacenter")
@@ -147,14 +147,14 @@ impl SelfJson {
             config: SelfConfigJson {
                 primary_datacenter: primary.unwrap_or(&datacenter).to_owned(),
                 datacenter,
-                node_name: own.says.name.to_string(),
-                node_id: own.says.node_id.to_string(),
+                node_name: own.info.name.to_string(),
+                node_id: own.info.node_id.to_string(),
                 revision: String::new(),
-                server: own.says.server().is_some(),
+                server: own.info.server().is_some(),
                 version: CONSUL_VERSION.to_owned(),
                 build_date: BUILD_DATE.to_owned(),
             },
-            debug_config: with_consul_keys(own.settings, &own.says),
+            debug_config: with_consul_keys(own.settings, &own.info),
             coord: None,
             member: member.into(),
             stats: own.stats,
@@ -165,7 +165,7 @@ impl SelfJson {
 
 /// Adds Quorate's version to `DebugConfig`, and the keys that Consul's clients read. Nomad reads
 /// the ports, and others join `SerfAdvertiseAddrLAN`.
-fn with_consul_keys(mut settings: Value, says: &Announcement) -> Value {
+fn with_consul_keys(mut settings: Value, info: &Announcement) -> Value {
     let port = settings.pointer("/ports/dns").and_then(Value::as_u64);
     let port = port.and_then(|port| u16::try_from(port).ok());
     let hosts = settings.pointer("/addresses/dns").and_then(Value::as_str);
@@ -181,10 +181,10 @@ fn with_consul_keys(mut settings: Value, says: &Announcement) -> Value {
     ];
     if let Value::Object(settings) = &mut settings {
         settings.extend(keys.map(|(name, value)| (name.to_owned(), value)));
-        settings.insert("QuorateVersion".to_owned(), says.build.clone().into());
+        settings.insert("QuorateVersion".to_owned(), info.build.clone().into());
         settings
             .entry("SerfAdvertiseAddrLAN")
-            .or_insert_with(|| format!("tcp://{}", says.gossip_addr).into());
+            .or_insert_with(|| format!("tcp://{}", info.gossip_addr).into());
     }
     settings
 }
@@ -251,10 +251,10 @@ impl RaftConfigurationJson {
 
 fn raft_server(peer: RaftPeer, members: &[Member]) -> RaftServerJson {
     let is_peer = |member: &&Member| {
-        let server = member.says.server();
+        let server = member.info.server();
         server.is_some_and(|server| server.raft_id == peer.raft_id)
     };
-    let node_id: Option<NodeId> = members.iter().find(is_peer).map(|found| found.says.node_id);
+    let node_id: Option<NodeId> = members.iter().find(is_peer).map(|found| found.info.node_id);
     RaftServerJson {
         id: node_id.map_or_else(|| peer.raft_id.to_string(), |id| id.to_string()),
         node: if peer.name.is_empty() {

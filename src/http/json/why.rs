@@ -76,7 +76,9 @@ pub struct FindingJson {
 
 impl FindingJson {
     fn of_check(finding: &Finding) -> Self {
-        let Problem { said, cause, .. } = &finding.problem;
+        let Problem {
+            readiness, cause, ..
+        } = &finding.problem;
         let result = if finding.is_unknown {
             "unknown"
         } else {
@@ -85,9 +87,9 @@ impl FindingJson {
         Self {
             check: finding.check.to_owned(),
             result: result.to_owned(),
-            code: said.reason.code().to_owned(),
+            code: readiness.reason.code().to_owned(),
             cause: cause.map_or("", WarningCode::as_str).to_owned(),
-            line: said.line.clone(),
+            line: readiness.line.clone(),
             advice: String::new(),
         }
     }
@@ -191,14 +193,14 @@ pub(crate) struct ServerWhyJson {
 
 impl WhyJson {
     pub(crate) fn new(mut report: Report) -> Self {
-        let (reason, ready) = (report.said.reason, report.is_ready());
+        let (reason, ready) = (report.readiness.reason, report.is_ready());
         // The findings are published apart from the reason, and only once the checks have run.
         let first = report.findings.first();
-        if first.is_none_or(|first| first.problem.said.reason != reason) {
+        if first.is_none_or(|first| first.problem.readiness.reason != reason) {
             let running = (!ready).then(|| Finding {
                 check: "running",
                 is_unknown: true,
-                problem: Problem::new(report.said.clone()),
+                problem: Problem::new(report.readiness.clone()),
             });
             report.findings = running.into_iter().collect();
         }
@@ -223,10 +225,10 @@ impl WhyJson {
         Self {
             node: report.node,
             code: reason.code().to_owned(),
-            line: report.said.line,
+            line: report.readiness.line,
             meaning: reason.prose().to_owned(),
             advice,
-            missing: report.said.missing,
+            missing: report.readiness.missing,
             since: rfc3339(report.since_ms),
             since_seconds: rounded(report.held.as_secs_f64()),
             live: report.is_live,
@@ -320,12 +322,15 @@ impl WhyJson {
 
 impl From<ServerWord> for ServerWhyJson {
     fn from(server: ServerWord) -> Self {
-        let (said, error) = match server.said {
-            Ok(said) => (Some(said), String::new()),
+        let (readiness, error) = match server.readiness {
+            Ok(readiness) => (Some(readiness), String::new()),
             Err(error) => (None, error),
         };
-        let code = said.as_ref().map(|said| said.reason.code().to_owned());
-        let (line, missing) = said.map_or_default(|said| (said.line, said.missing));
+        let code = readiness
+            .as_ref()
+            .map(|readiness| readiness.reason.code().to_owned());
+        let (line, missing) =
+            readiness.map_or_default(|readiness| (readiness.line, readiness.missing));
         Self {
             node: server.name,
             id: server.node_id.to_string(),

@@ -34,7 +34,7 @@ const FROM_INFO: &[(&str, &str, &str)] = &[
 
 /// Builds the Consul-compatible gauges. A gauge is omitted if this agent has no value for it.
 pub(super) fn gauges(node: &dyn Node, own: &Own) -> Vec<Gauge> {
-    let datacenter = own.says.datacenter.as_str();
+    let datacenter = own.info.datacenter.as_str();
     let from_info = FROM_INFO.iter().filter_map(|(name, group, key)| {
         let value = match own.stats.get(*group)?.get(*key)?.as_str() {
             "true" => 1.0,
@@ -57,7 +57,7 @@ pub(super) fn gauges(node: &dyn Node, own: &Own) -> Vec<Gauge> {
     let members = node.members();
     for (name, is_server) in [("members.clients", false), ("members.servers", true)] {
         let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
-        let of_role = alive.filter(|it| it.says.server().is_some() == is_server);
+        let of_role = alive.filter(|it| it.info.server().is_some() == is_server);
         let count = of_role.fold(0.0, |count, _| count + 1.0);
         all.push(Gauge::new(name, count, "Members that are alive").with("datacenter", datacenter));
     }

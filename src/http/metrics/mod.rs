@@ -99,7 +99,7 @@ impl Gauge {
 fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
     let flag = |is_so: bool| if is_so { 1.0 } else { 0.0 };
     let reasons = Reason::ALL.iter().map(|reason| {
-        let value = flag(*reason == report.said.reason);
+        let value = flag(*reason == report.readiness.reason);
         gauge("why", value, "1 for the current reason code").with("code", reason.code())
     });
     let mut all: Vec<Gauge> = reasons.collect();

@@ -90,7 +90,7 @@ pub(crate) struct Shared {
 impl Context {
     /// Creates the handlers' shared state. Cancel `stopping` when the agent is about to stop.
     pub(crate) fn new(node: Arc<dyn Node>, reader: Reader, stopping: CancellationToken) -> Self {
-        let own = node.own().says;
+        let own = node.own().info;
         let shared = Arc::new(Shared {
             page: Page::new(&node.ui(), own.datacenter.as_str()),
             rules: Rules::new(node.http()),

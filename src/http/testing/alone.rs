@@ -62,7 +62,7 @@ impl Wan for FakeNode {
 
     fn datacenters(&self) -> Pending<'_, Vec<Listed>> {
         let own = Listed {
-            name: self.own().says.datacenter,
+            name: self.own().info.datacenter,
             round_trip: None,
             servers: self.servers(),
         };
@@ -71,7 +71,7 @@ impl Wan for FakeNode {
 
     fn servers(&self) -> Vec<Member> {
         let mut servers = self.members();
-        servers.retain(|member| member.says.server().is_some());
+        servers.retain(|member| member.info.server().is_some());
         servers
     }
 

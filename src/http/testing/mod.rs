@@ -175,10 +175,10 @@ impl FakeNode {
         let leader = *self.leader.lock().unwrap();
         let members = self.members.lock().unwrap();
         let peer = |(back, member): (u64, &Member)| {
-            let server = member.says.server()?;
+            let server = member.info.server()?;
             Some(RaftPeer {
                 raft_id: server.raft_id,
-                name: member.says.name.to_string(),
+                name: member.info.name.to_string(),
                 address: server.rpc_addr,
                 is_leader: Some(server.rpc_addr) == leader,
                 is_voter: member.status == MemberStatus::Alive,
@@ -228,7 +228,7 @@ fn state() -> State {
 impl Node for FakeNode {
     fn own(&self) -> Own {
         Own {
-            says: Announcement::clone(&self.members.lock().unwrap()[0].says),
+            info: Announcement::clone(&self.members.lock().unwrap()[0].info),
             settings: serde_json::json!({"Encrypt": "hidden"}),
             meta: [("rack".to_owned(), "a".to_owned())].into(),
             stats: [
@@ -485,14 +485,14 @@ impl Node for FakeNode {
     }
 
     fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
-        let word = |(name, said): (&str, Result<Readiness, String>)| ServerWord {
+        let word = |(name, readiness): (&str, Result<Readiness, String>)| ServerWord {
             name: name.to_owned(),
             node_id: NodeId::new(1),
             address: ([192, 0, 2, 1], 8300).into(),
-            said,
+            readiness,
         };
         let words = [
-            ("s1", Ok(self.report.lock().unwrap().said.clone())),
+            ("s1", Ok(self.report.lock().unwrap().readiness.clone())),
             ("s2", Err("connection refused".to_owned())),
         ];
         ready(words.map(word).into()).boxed()

@@ -97,7 +97,7 @@ async fn why_blocks_on_hash_until_change_or_timeout() {
     served.node.waits.notified().await;
     let change = async {
         served.node.waits.notified().await;
-        served.node.report.lock().unwrap().said = Readiness::plain(Reason::Ready);
+        served.node.report.lock().unwrap().readiness = Readiness::plain(Reason::Ready);
         served.node.reports.send_replace(());
     };
     let (next, ()) = tokio::join!(get(&served, &held), change);
@@ -149,7 +149,7 @@ async fn probes_return_status_and_reason() {
         let mut report = served.node.report.lock().unwrap();
         report.is_formed = false;
         report.is_live = false;
-        report.said = Readiness::plain(Reason::Ready);
+        report.readiness = Readiness::plain(Reason::Ready);
     }
     let line = "ready: the agent serves requests\n";
     let rows = [

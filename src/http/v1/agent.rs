@@ -19,9 +19,9 @@ pub(crate) async fn own(context: Context, request: ApiRequest) -> HandlerResult 
     let members = context.node.members();
     let known = members
         .into_iter()
-        .find(|member| member.says.node_id == own.says.node_id);
+        .find(|member| member.info.node_id == own.info.node_id);
     let member = known.unwrap_or_else(|| Member {
-        says: Arc::new(own.says.clone()),
+        info: Arc::new(own.info.clone()),
         status: MemberStatus::Alive,
     });
     let mut shown = SelfJson::new(own, &member);
@@ -45,7 +45,7 @@ pub(crate) async fn version(context: Context, request: ApiRequest) -> HandlerRes
     let version = VersionJson {
         sha: String::new(),
         build_date: BUILD_DATE.to_owned(),
-        human_version: context.node.own().says.build,
+        human_version: context.node.own().info.build,
         fips: String::new(),
     };
     Reply::json(&request.params, &version)
@@ -61,12 +61,12 @@ pub(crate) async fn members(context: Context, request: ApiRequest) -> HandlerRes
         context.node.members()
     };
     let is_filtered = listing::hide(&context, &mut members, |it| {
-        (Resource::Node, it.says.name.as_str())
+        (Resource::Node, it.info.name.as_str())
     })
     .await?;
     let members = members
         .iter()
-        .filter(|member| !is_wan || member.says.server().is_some());
+        .filter(|member| !is_wan || member.info.server().is_some());
     let mut members: Vec<MemberJson> = members.map(MemberJson::from).collect();
     for member in &mut members {
         set_acl_tag(&context, member);

@@ -104,7 +104,7 @@ pub(crate) async fn datacenters(context: Context, request: ApiRequest) -> Handle
         let servers = listed.servers.iter();
         let servers = servers.filter(|it| it.status != MemberStatus::Left);
         let coordinates = servers.map(|member| {
-            let name = member.says.name.to_string();
+            let name = member.info.name.to_string();
             let coordinate = far.clone().or_else(|| own(&name));
             NodeCoordinateJson::from((name, coordinate.unwrap_or_else(Coordinate::initial)))
         });

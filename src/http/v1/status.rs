@@ -59,7 +59,7 @@ async fn probe(context: &Context, passes: fn(&Report) -> bool) -> Reply {
     let text = if shows_details {
         report.line()
     } else {
-        report.said.reason.code().to_owned()
+        report.readiness.reason.code().to_owned()
     };
     Reply::probe(passes(&report), format!("{text}\n"))
 }

@@ -152,8 +152,8 @@ fn last_announcement(members: &[Member], id: RaftId) -> Option<&Announcement> {
     members
         .iter()
         .filter(|member| has_raft_id(member, id))
-        .map(|member| &*member.says)
-        .max_by_key(|says| (says.generation, says.version))
+        .map(|member| &*member.info)
+        .max_by_key(|info| (info.generation, info.version))
 }
 
 #[cfg(test)]
@@ -171,18 +171,18 @@ pub(super) mod tests {
     /// A server that runs this version.
     pub(crate) fn running(number: u8, build: &str, status: MemberStatus) -> Member {
         let mut member = server(number, &format!("s{number}"), status);
-        Arc::make_mut(&mut member.says).build = build.to_owned();
+        Arc::make_mut(&mut member.info).build = build.to_owned();
         member
     }
 
     fn peer(number: u8) -> PeerStatus {
         let member = server(number, &format!("s{number}"), MemberStatus::Alive);
-        let role = member.says.server().unwrap();
+        let role = member.info.server().unwrap();
         PeerStatus {
             id: role.raft_id,
             peer: Peer {
-                node_id: member.says.node_id,
-                name: member.says.name.to_string(),
+                node_id: member.info.node_id,
+                name: member.info.name.to_string(),
                 rpc_addr: role.rpc_addr,
             },
             is_voter: true,

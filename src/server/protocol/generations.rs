@@ -78,15 +78,15 @@ impl Generations {
         listed: impl FnOnce(RaftId) -> Option<String>,
     ) -> Result<(), Stale> {
         let members = self.members()?;
-        let sender = members.iter().find(|member| member.says.node_id == node_id);
+        let sender = members.iter().find(|member| member.info.node_id == node_id);
         check_generation(sender, generation)?;
-        let Some(id) = sender.and_then(|member| Some(member.says.server()?.raft_id)) else {
+        let Some(id) = sender.and_then(|member| Some(member.info.server()?.raft_id)) else {
             return Ok(());
         };
         let is_rival = |member: &Member| {
             member.status == MemberStatus::Alive
                 && has_raft_id(member, id)
-                && member.says.node_id != node_id
+                && member.info.node_id != node_id
         };
         if members.iter().any(is_rival) && holder(&members, id, listed(id).as_deref()) != sender {
             return Err(Stale::Copy);
@@ -129,7 +129,7 @@ impl Generations {
 fn check_generation(known: Option<&Member>, generation: u64) -> Result<(), Stale> {
     let known = known.ok_or(Stale::Unknown)?;
     let is_down = matches!(known.status, MemberStatus::Failed | MemberStatus::Left);
-    match generation.cmp(&known.says.generation) {
+    match generation.cmp(&known.info.generation) {
         std::cmp::Ordering::Equal => Ok(()),
         std::cmp::Ordering::Greater if is_down => Ok(()),
         std::cmp::Ordering::Greater => Err(Stale::InUse),
@@ -146,7 +146,7 @@ mod tests {
 
     fn member(generation: u64, status: MemberStatus) -> Member {
         let mut member = server(1, "s1", status);
-        Arc::make_mut(&mut member.says).generation = generation;
+        Arc::make_mut(&mut member.info).generation = generation;
         member
     }
 
@@ -179,10 +179,10 @@ mod tests {
         for (status, is_copy_heard) in [(MemberStatus::Alive, false), (MemberStatus::Left, true)] {
             let original = member(10, status);
             let mut copy = member(20, MemberStatus::Alive);
-            let says = Arc::make_mut(&mut copy.says);
-            (says.node_id, says.name) = (NodeId::new(99), "s9".parse().unwrap());
-            let id = original.says.server().unwrap().raft_id;
-            let node_id = original.says.node_id;
+            let info = Arc::make_mut(&mut copy.info);
+            (info.node_id, info.name) = (NodeId::new(99), "s9".parse().unwrap());
+            let id = original.info.server().unwrap().raft_id;
+            let node_id = original.info.node_id;
             let generations = Generations::new(1);
             let (_sender, members) = watch::channel(Arc::from([original, copy]));
             generations.members.set(members).unwrap();

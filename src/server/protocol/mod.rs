@@ -442,11 +442,11 @@ pub struct WireReason {
 }
 
 impl From<Readiness> for WireReason {
-    fn from(said: Readiness) -> Self {
+    fn from(readiness: Readiness) -> Self {
         Self {
-            code: said.reason.code().to_owned(),
-            line: said.line,
-            missing: said.missing,
+            code: readiness.reason.code().to_owned(),
+            line: readiness.line,
+            missing: readiness.missing,
         }
     }
 }

@@ -76,7 +76,7 @@ impl Server for Local {
     async fn ask_another(&self, operation: Operation) -> Option<Secret> {
         let members = self.gossip.servers();
         let others = other_servers(&members, self.gossip.own().node_id);
-        let to = others.choose(&mut rand::rng())?.says.server()?.rpc_addr;
+        let to = others.choose(&mut rand::rng())?.info.server()?.rpc_addr;
         self.ask_server(to, operation).await
     }
 

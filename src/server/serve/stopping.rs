@@ -78,7 +78,7 @@ impl StoppingServers {
         let mut announced = lock(&self.announced);
         announced.retain(|id, stop| {
             let is_later = |member: &Member| {
-                has_raft_id(member, *id) && member.says.generation > stop.generation
+                has_raft_id(member, *id) && member.info.generation > stop.generation
             };
             stop.at.elapsed() < STOP_TIME && !members.iter().any(is_later)
         });
@@ -99,13 +99,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn restart_ends_a_stop() {
         let mut members = [server(1, "s1", MemberStatus::Alive)];
-        let id = members[0].says.server().unwrap().raft_id;
+        let id = members[0].info.server().unwrap().raft_id;
         let stopping = StoppingServers::default();
         stopping
-            .announce(id, members[0].says.generation)
+            .announce(id, members[0].info.generation)
             .now_or_never();
         assert_eq!(stopping.ids(&members), [id].into());
-        Arc::make_mut(&mut members[0].says).generation += 1;
+        Arc::make_mut(&mut members[0].info).generation += 1;
         assert_eq!(stopping.ids(&members), BTreeSet::new());
     }
 }

@@ -88,7 +88,7 @@ impl Local {
         let expiry = |fleet| now + REPORT_INTERVAL.at(fleet) * 5 / 2;
         let is_cut_off = lock(&self.reports.cut_off).store(&report, expiry(roster.len()));
         let member = roster.get(report.node_id);
-        if member.is_none_or(|member| member.says.name != report.name) {
+        if member.is_none_or(|member| member.info.name != report.name) {
             return is_cut_off;
         }
         let is_own = report.node_id == self.gossip.own().node_id;
@@ -163,7 +163,7 @@ impl Local {
         let alive = roster
             .iter()
             .filter(|member| member.status == MemberStatus::Alive);
-        let mut agents: Vec<_> = alive.map(|member| &member.says).collect();
+        let mut agents: Vec<_> = alive.map(|member| &member.info).collect();
         // A server's warning is often the cause of the clients', and no client's text may displace it.
         agents.sort_unstable_by_key(|agent| (agent.server().is_none(), agent.name.as_str()));
         let now = Instant::now();

@@ -45,10 +45,10 @@ impl State {
 
     /// Whether a member is a client whose name was revoked, or has passed to another machine. One that
     /// is in the catalog may be the enrolled machine with a new id, which only its key could register.
-    pub fn has_lost_name(&self, says: &Announcement) -> bool {
-        let (name, id) = (says.name.as_str(), says.node_id);
+    pub fn has_lost_name(&self, info: &Announcement) -> bool {
+        let (name, id) = (info.name.as_str(), info.node_id);
         let is_taken = || self.enrolled_id(name).is_some_and(|it| it != id);
-        says.server().is_none()
+        info.server().is_none()
             && (self.enrolment.is_revoked(name) || is_taken() && self.node_id(name) != Some(id))
     }
 

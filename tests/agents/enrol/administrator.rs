@@ -152,7 +152,7 @@ async fn agents_own_check_gains_nothing_and_the_audit_log_names_the_user() {
             &check,
         ],
     );
-    says(&server, "ready", "").await;
+    until_reported(&server, "ready", "").await;
     eventually("the check is refused", || async {
         let status = quorate(&["status"], Some(address.clone())).await;
         status.stdout.contains("Permission denied").then_some(())

@@ -79,7 +79,7 @@ async fn client_proves_the_role_of_its_pod_or_instance_and_never_a_user() {
     if cfg!(feature = "aws") {
         cluster.admits(&start(2, "", &pod), "n2").await;
     } else {
-        says(&start(2, "", &pod), "credentials", "the feature `aws`").await;
+        until_reported(&start(2, "", &pod), "credentials", "the feature `aws`").await;
     }
     for (client, words) in [
         (start(3, "aws_instance_role = true", &pod), "role=host"),
@@ -87,7 +87,7 @@ async fn client_proves_the_role_of_its_pod_or_instance_and_never_a_user() {
         (start(5, "", &user), "the IAM user discovery"),
         (start(6, "", &[]), "role=host"),
     ] {
-        says(&client, "credentials", words).await;
+        until_reported(&client, "credentials", words).await;
     }
     let path = format!("/v1/agent/metrics?format=prometheus&token={ROOT}");
     let (_, metrics) = cluster.servers[0].try_get(&path).await.unwrap();
@@ -131,7 +131,7 @@ async fn client_reports_a_throttling_sts_and_enrols_once_it_answers() {
     let settings = "-hcl=secure_join { enabled = true platform = \"aws\" }";
     let variables = env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata);
     let client = cluster.client(2, &[&cluster.trust(), settings], variables);
-    says(&client, "throttled", "status 400 Throttling").await;
+    until_reported(&client, "throttled", "status 400 Throttling").await;
     eventually("the client advises no repair", || async {
         let (_, why) = client.try_get("/v1/agent/why").await?;
         (why.contains("Nothing has to be repaired") && !why.contains("DUALSTACK")).then_some(())
@@ -200,6 +200,6 @@ async fn session_has_the_name_of_its_node_unless_it_is_given_one() {
     cluster.admits(&start(2, &web[..2]), "n2").await;
     cluster.admits(&start(3, &[]), "n3").await;
     for client in [start(4, &web), start(5, &[env("AWS_PROFILE", "named")])] {
-        says(&client, "credentials", "a rule admits it as own").await;
+        until_reported(&client, "credentials", "a rule admits it as own").await;
     }
 }

@@ -255,7 +255,7 @@ async fn vms_that_share_an_identity_enrol_and_return_without_their_data() {
     let undecided = client(&cluster, 5, "", cloud.boot(vm(5)).await);
     cluster.admits(&by_variable, "n3").await;
     cluster.admits(&by_setting, "n4").await;
-    says(&undecided, "credentials", "secure_join.azure_client_id").await;
+    until_reported(&undecided, "credentials", "secure_join.azure_client_id").await;
     assert_eq!(cloud.downloads.load(Ordering::SeqCst), 1);
 
     wiped.signal("INT").await;
@@ -286,7 +286,7 @@ async fn identity_and_document_must_both_be_valid_and_match_the_rule() {
     ];
     for (vm, words) in vms.into_iter().zip(refusals) {
         let refused = client(&cluster, vm.id, "", cloud.boot(vm).await);
-        says(&refused, "credentials", words).await;
+        until_reported(&refused, "credentials", words).await;
     }
     assert_eq!(cluster.records().await.len(), 0);
 

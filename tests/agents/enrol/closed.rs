@@ -18,7 +18,7 @@ async fn new_client_is_closed_until_it_knows_the_policy_and_says_why_it_waits() 
         let secret = format!("-secret-file={file}");
         let settings = format!("-hcl=acl {{ {acl} }}");
         let mut server = world.agent(1, &["-server", "-bootstrap", &secret, &settings]);
-        says(&server, "ready", "").await;
+        until_reported(&server, "ready", "").await;
         let create = ["secure-join", "token", "create", &root];
         let created = quorate(&create, Some(server.url(""))).await;
         assert_eq!(created.code, Some(0), "{created:?}");
@@ -36,7 +36,7 @@ async fn new_client_is_closed_until_it_knows_the_policy_and_says_why_it_waits() 
         .await;
 
         server.restart();
-        says(&client, "ready", "").await;
+        until_reported(&client, "ready", "").await;
         assert_eq!(client.get("/v1/agent/self").await.0, status, "{acl}");
     }
 }

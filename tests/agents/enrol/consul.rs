@@ -55,7 +55,7 @@ async fn auto_encrypt_client_works_with_servers_that_issue_nothing() {
     let ca = world.path("pki/consul-agent-ca.pem");
     let settings = format!("-hcl=ca_file = {ca:?} auto_encrypt {{ tls = true }}");
     let client = world.agent(2, &[&settings, &world.list([1])[0]]);
-    says(&client, "ready", "cannot get a certificate").await;
+    until_reported(&client, "ready", "cannot get a certificate").await;
 }
 
 #[tokio::test]
@@ -79,13 +79,13 @@ async fn auto_config_admits_the_node_that_the_jwt_names() {
     };
     let client = start(2, "-node=n2");
     cluster.admits(&client, "n2").await;
-    says(
+    until_reported(
         &start(3, "-node=n3"),
         "credentials",
         "fails a claim assertion",
     )
     .await;
-    says(&start(4, "-node=n2"), "credentials", "already used").await;
+    until_reported(&start(4, "-node=n2"), "credentials", "already used").await;
 }
 
 #[tokio::test]
@@ -133,7 +133,7 @@ async fn admitted_and_refused_jwts_show_in_no_log() {
     let admitted = cluster.client(2, &flags, env("CONSUL_INTRO_TOKEN", &jwts[0]));
     let refused = cluster.client(3, &flags, env("CONSUL_INTRO_TOKEN", &jwts[1]));
     cluster.admits(&admitted, "n2").await;
-    says(&refused, "credentials", "no known key").await;
+    until_reported(&refused, "credentials", "no known key").await;
     cluster.servers[0].logged("node not enrolled").await;
     let agents = [&cluster.servers[0], &admitted, &refused];
     let logs = agents.map(Agent::log_text).concat();

@@ -127,7 +127,7 @@ async fn server(world: &World, more: &[&str]) -> (Agent, impl AsyncFn(&str) -> S
     let secret = format!("-secret-file={path}");
     let flags = [&["-server", "-bootstrap", &secret, IMPATIENT], more].concat();
     let server = world.agent(1, &flags);
-    says(&server, "ready", "").await;
+    until_reported(&server, "ready", "").await;
     let show = async move |part: &str| {
         let output = quorate(&["secure-join", "show", part, &path], None).await;
         output.stdout.trim().to_owned()
@@ -186,7 +186,7 @@ async fn lost_cluster_id_brings_no_retired_gossip_key_back() {
     server.kill().await;
     fs::remove_file(world.path("data-1/cluster.record")).unwrap();
     server.restart();
-    says(&server, "ready", "").await;
+    until_reported(&server, "ready", "").await;
     let listed = keyring("-list").await;
     assert!(listed.contains(GOSSIP_KEY) && !listed.contains(&retired));
 }

@@ -44,7 +44,7 @@ impl Region {
             .await;
         region.launch([1, 2, 3]).await;
         for server in &region.servers {
-            says(server, "ready", "").await;
+            until_reported(server, "ready", "").await;
         }
         for n in CLIENTS {
             let token = region
@@ -55,7 +55,7 @@ impl Region {
                 r#"-hcl=service { name = "web" }"#,
             );
             let client = region.agent(n, &[&token, web]).await;
-            says(&client, "ready", "").await;
+            until_reported(&client, "ready", "").await;
             region.clients.push(client);
         }
         region.back_up_a_key_and_a_token().await;
@@ -192,7 +192,7 @@ impl Region {
 
     /// Checks that the new servers wait for this reason, for longer than the cloud's confirmation takes.
     async fn waits(&self, words: &str) {
-        says(&self.servers[0], "founding-blocked", words).await;
+        until_reported(&self.servers[0], "founding-blocked", words).await;
         // Only the backup has this token, so the server must not call it unknown.
         let services = format!("/v1/agent/services?token={APPLICATION}");
         let (status, body) = self.servers[0].get(&services).await;
@@ -234,7 +234,7 @@ async fn revoked_clients_of_a_later_cluster_hold_up_no_restore() {
     }
     copy(&store, &earlier);
     region.servers.iter_mut().for_each(Agent::restart);
-    says(&region.servers[0], "ready", "").await;
+    until_reported(&region.servers[0], "ready", "").await;
     for n in CLIENTS {
         region.run(&format!("secure-join revoke n{n}")).await;
     }
@@ -318,7 +318,7 @@ async fn nothing_is_restored_while_the_old_machines_are_stopped_or_cut_off() {
     region.waits("these machines still exist").await;
     let refusal = region.world.run_recover(4, "").await.stderr;
     assert!(refusal.contains("Add -force only if"), "{refusal}");
-    says(&region.clients[0], "no-leader", "are in no cluster yet").await;
+    until_reported(&region.clients[0], "no-leader", "are in no cluster yet").await;
 }
 
 #[tokio::test]

@@ -96,7 +96,7 @@ async fn printed_line_admits_a_client_whose_grants_follow_later_commands() {
     let _late = site.invited(3, &flags, &[]);
     site.warning("enrolment-refused", "lasting token is unknown")
         .await;
-    says(&site.invited(4, &newer, &[]), "ready", "").await;
+    until_reported(&site.invited(4, &newer, &[]), "ready", "").await;
 
     site.run(&["secure-join", "admit", "-delete", "web"]).await;
     site.lists_services(&["consul"]).await;
@@ -167,7 +167,7 @@ async fn list_of_a_group_is_read_with_the_servers_credentials_which_no_output_sh
     ];
     let output = site.run(&words).await.stdout;
     assert!(!output.contains("never-shown"), "{output}");
-    says(&site.invited(2, &flags_of(&output), &[]), "ready", "").await;
+    until_reported(&site.invited(2, &flags_of(&output), &[]), "ready", "").await;
     assert_eq!(site.get("secure-join/nodes").await[0]["Machine"], "2");
 }
 
@@ -227,7 +227,7 @@ async fn groups_outlast_a_restore_and_a_later_one_takes_its_token_again() {
     site.start(&[]).await;
     site.run(&["snapshot", "restore", file]).await;
     assert_eq!(names(&site).await, ["deleted", "saved"]);
-    says(&site.invited(2, &saved, &[]), "ready", "").await;
+    until_reported(&site.invited(2, &saved, &[]), "ready", "").await;
     let token = site
         .world
         .write("token", later[0].strip_prefix("-join-token=").unwrap());
@@ -264,7 +264,7 @@ async fn first_client_of_a_stored_group_and_the_leader_report_a_throttled_list()
     let flags = site
         .admit(&["-machines=provider=hetzner label_selector=web", "web"])
         .await;
-    says(
+    until_reported(
         &site.invited(2, &flags, &[]),
         "throttled",
         "of the group web",

@@ -94,7 +94,7 @@ async fn server_and_client_that_missed_a_rotation_together_return() {
     let servers = world.servers(3, &[&secret, &root, STEADY]);
     let mut cluster = Secured { servers, world };
     for server in &cluster.servers {
-        says(server, "ready", "").await;
+        until_reported(server, "ready", "").await;
     }
     let mut client = cluster.client(4, &[&token(&cluster).await], Env::new());
     cluster.admits(&client, "n4").await;
@@ -102,7 +102,7 @@ async fn server_and_client_that_missed_a_rotation_together_return() {
     cluster.servers[2].kill().await;
     client.kill().await;
     all_have_only(&cluster.servers[0], old.stdout.trim(), 2).await;
-    says(&cluster.servers[0], "ready", "").await;
+    until_reported(&cluster.servers[0], "ready", "").await;
     rotate(&cluster, old.stdout.trim(), NEXT).await;
 
     // The two meet before they can reach the others. The server has no join source.
@@ -136,7 +136,7 @@ async fn server_and_client_that_missed_only_the_removal_drop_the_key() {
     let servers = world.servers(3, &[&format!("-secret-file={path}"), &root, STEADY]);
     let mut cluster = Secured { servers, world };
     for server in &cluster.servers {
-        says(server, "ready", "").await;
+        until_reported(server, "ready", "").await;
     }
     let mut client = cluster.client(4, &[&token(&cluster).await], Env::new());
     cluster.admits(&client, "n4").await;

@@ -78,7 +78,7 @@ impl Site {
             rules.to_str().unwrap(),
         ];
         self.server = Some(self.agent(1, &[&flags, more].concat()));
-        says(self.server(), "ready", "").await;
+        until_reported(self.server(), "ready", "").await;
     }
 
     /// Restarts the server with a clock that has gone on for some days, as have those of later agents.
@@ -334,7 +334,7 @@ async fn each_refusal_has_its_cause_on_the_server() {
     site.refuses(3, &[&web, &claim], &cause).await.kill().await;
 
     let mut client = site.client(2, &[&web]);
-    says(&client, "ready", "").await;
+    until_reported(&client, "ready", "").await;
     site.run(&["secure-join", "revoke", "n2"]).await;
     client.kill().await;
     site.world.wipe(2);
@@ -358,12 +358,12 @@ async fn token_outlasts_a_rotation_and_its_replacement_shuts_no_client_out() {
     assert_eq!(output.code, Some(0));
     site.start(&[]).await;
     let mut client = site.client(2, &[&old]);
-    says(&client, "ready", "").await;
+    until_reported(&client, "ready", "").await;
 
     let new = site.group("web", &site.network()).await;
     site.run(&["reload"]).await;
     site.refuses(3, &[&old], "no rule has its digest").await;
-    says(&site.client(4, &[&new]), "ready", "").await;
+    until_reported(&site.client(4, &[&new]), "ready", "").await;
     client.kill().await;
     // Another join source makes the client renew at once.
     client = site.client(2, &[&old, &site.world.list([9]).concat()]);
@@ -408,7 +408,7 @@ async fn record_follows_a_disk_to_another_machine_and_an_unknown_new_token_is_re
     client = site.client(2, &[&unknown, &moved]);
     site.warning("nodes-outside-rule", "no rule has its digest")
         .await;
-    says(&client, "ready", "").await;
+    until_reported(&client, "ready", "").await;
 }
 
 #[tokio::test]
@@ -447,7 +447,7 @@ async fn reload_and_leader_warn_of_running_nodes_that_lose_their_rule() {
     let token = site.group("web", &site.network()).await;
     site.start(&[]).await;
     let client = site.client(2, &[&token]);
-    says(&client, "ready", "").await;
+    until_reported(&client, "ready", "").await;
     let rule = std::fs::read_to_string(site.world.path("rules/web.hcl")).unwrap();
 
     site.world
@@ -476,7 +476,7 @@ async fn warnings_of_a_lost_label_and_a_failed_lookup_end_without_a_reload() {
     site.start(&[&format!("-retry-join={query}server")]).await;
     // A server that is alone keeps looking anyway.
     let client = site.client(2, &[&token]);
-    says(&client, "ready", "").await;
+    until_reported(&client, "ready", "").await;
 
     api.lock().unwrap().set(&site.world, 1, "other", "running");
     site.run(&["reload"]).await;

@@ -75,7 +75,7 @@ impl Fleet {
             (client.try_get(&read).await?.0 == 200).then_some(())
         })
         .await;
-        says(client, "ready", "").await;
+        until_reported(client, "ready", "").await;
     }
 
     async fn cluster_id(&self) -> String {
@@ -102,7 +102,7 @@ impl Fleet {
             self.cluster.world.wipe(n);
         }
         for client in clients {
-            says(client, "no-servers", "").await;
+            until_reported(client, "no-servers", "").await;
         }
     }
 }
@@ -151,7 +151,7 @@ async fn platform_client_gets_in_whatever_is_stored() {
     cluster.admits(&renamed, "other").await;
     assert_eq!(cluster.records().await.len(), 3, "n2 has made way");
     let heir = fleet.machine(5, ACCOUNTS[1], &["-node=other"]).await;
-    says(&heir, "credentials", "another node has this name").await;
+    until_reported(&heir, "credentials", "another node has this name").await;
     leave(&mut renamed).await;
     // The heir has met the owner, which might only be rebooting.
     cluster.run(&["secure-join", "forget", "other"]).await;
@@ -165,7 +165,7 @@ async fn token_client_keeps_its_enrolment_through_wrong_starts_and_says_what_is_
     let (cluster, token) = (&fleet.cluster, fleet.give_token(2).await);
     let start = |flags: &[&str]| cluster.client(2, flags, Env::new());
     let mut client = start(&[&token, "-server-port=8309"]);
-    says(
+    until_reported(
         &client,
         "peers-unreachable",
         "Enrolment uses the server port",
@@ -177,7 +177,7 @@ async fn token_client_keeps_its_enrolment_through_wrong_starts_and_says_what_is_
     leave(&mut client).await;
 
     client = start(&[&token, "-node=localhost"]);
-    says(
+    until_reported(
         &client,
         "credentials",
         "enrolled as n2, but now named localhost",
@@ -211,7 +211,7 @@ async fn revocation_and_a_removed_rule_take_access_away() {
     assert_eq!(instances().await, json!([]));
     revoked.kill().await;
     revoked.restart();
-    says(&revoked, "credentials", "the node is revoked").await;
+    until_reported(&revoked, "credentials", "the node is revoked").await;
 
     let file = cluster.world.path("common.hcl");
     let text = std::fs::read_to_string(&file).unwrap();
@@ -221,7 +221,7 @@ async fn revocation_and_a_removed_rule_take_access_away() {
     )
     .unwrap();
     cluster.run(&["reload"]).await;
-    says(&dropped, "credentials", "no rule admits").await;
+    until_reported(&dropped, "credentials", "no rule admits").await;
     let write = format!("/v1/kv/a?token={ROOT}");
     // A refused agent restarts to leave the cluster, which may close this connection.
     let answer = dropped.http().put(dropped.url(&write)).send().await;
@@ -262,7 +262,7 @@ async fn clients_learn_a_new_ca_and_a_new_token_repairs_one_that_was_off() {
         fleet.serves(client).await;
     }
     off.restart();
-    says(&off, "tls-mismatch", "secure-join token create").await;
+    until_reported(&off, "tls-mismatch", "secure-join token create").await;
     fleet.give_token(4).await;
     fleet.serves(&off).await;
     fleet.lack_ca(&[]).await;
@@ -277,7 +277,7 @@ async fn enrolled_clients_follow_a_successor_that_has_no_backup() {
     fleet.lose_servers(&[&platform, &token]).await;
     for (n, server) in (1..).zip(&mut fleet.cluster.servers) {
         server.restart();
-        says(server, "joining", "").await;
+        until_reported(server, "joining", "").await;
         let file = fleet
             .cluster
             .world
@@ -363,7 +363,7 @@ async fn replaced_machine_that_returns_leaves_its_name_to_its_successor() {
     former.logged("leaves the cluster until it can enrol").await;
     next.restart();
     cluster.admits(&next, "n2").await;
-    says(&former, "credentials", "refused").await;
+    until_reported(&former, "credentials", "refused").await;
     let node = cluster.get("/v1/catalog/node/n2").await;
     assert_eq!(node["Node"]["Address"], next.addr().to_string());
 }

@@ -91,8 +91,8 @@ async fn no_command_quotes_a_secret_that_stands_for_a_path() {
             let variables = [addr.clone(), env("CONSUL_HTTP_TOKEN_FILE", secret)];
             let variables = variables[..=usize::from(line == "members")].concat();
             let output = crate::support::quorate_with(&words, variables).await;
-            let said = output.stdout + &output.stderr;
-            if hidden.iter().any(|text| said.contains(text)) {
+            let printed = output.stdout + &output.stderr;
+            if hidden.iter().any(|text| printed.contains(text)) {
                 quoting.push(line.to_owned());
             }
         }
@@ -172,7 +172,7 @@ async fn servers_of_another_datacenter_in_retry_join_are_named() {
     let servers = [5, 6].map(|n| deployment.world.agent(n, &flags));
     servers[0].logged("must be valid for server.dc2").await;
     // The refusal of the join comes after that error, which goes on.
-    says(&servers[0], "wrong-datacenter", "retry_join_wan").await;
+    until_reported(&servers[0], "wrong-datacenter", "retry_join_wan").await;
 }
 
 #[tokio::test]
@@ -183,7 +183,7 @@ async fn servers_that_form_a_cluster_in_the_wrong_datacenter_warn() {
     let mut flags = vec!["-server", "-bootstrap-expect=2", "-datacenter=dc2", &secret];
     flags.extend(join.iter().map(String::as_str));
     for server in &[5, 6].map(|n| deployment.world.agent(n, &flags)) {
-        says(server, "ready", "other-cluster").await;
+        until_reported(server, "ready", "other-cluster").await;
         let line = server
             .logged("retry_join leads to another datacenter")
             .await;
@@ -209,7 +209,7 @@ async fn status_shows_whom_the_leader_refuses_and_nothing_as_fine_without_a_toke
     let token = format!("-join-token={}", token.trim());
     let refused = cluster.world.agent(3, &[&join, &token]);
     let remedy = "token create -node=n3";
-    says(&refused, "credentials", remedy).await;
+    until_reported(&refused, "credentials", remedy).await;
 
     let status = async |token: &str| {
         let token = format!("-token={token}");

@@ -73,7 +73,7 @@ impl Secured {
         let steady = if count > 1 { STEADY } else { EAGER };
         let servers = world.servers(count, &[&flag(&files[0]), &flag(&files[1]), steady]);
         for server in &servers {
-            says(server, "ready", "").await;
+            until_reported(server, "ready", "").await;
         }
         Self { servers, world }
     }
@@ -132,7 +132,7 @@ impl Secured {
     /// Waits until the client has registered itself, which takes all that it got. Only the client
     /// writes `consul-version` into its node's metadata.
     pub(crate) async fn admits(&self, client: &Agent, name: &str) {
-        says(client, "ready", "").await;
+        until_reported(client, "ready", "").await;
         let path = format!("/v1/catalog/node/{name}");
         eventually(&format!("{name} has registered itself"), || async {
             let node = self.get(&path).await;
@@ -151,7 +151,7 @@ impl Secured {
 }
 
 /// Waits until the agent gives this code, and has logged these words.
-pub(crate) async fn says(agent: &Agent, code: &str, words: &str) {
+pub(crate) async fn until_reported(agent: &Agent, code: &str, words: &str) {
     eventually(&format!("{} says {code}", agent.addr()), || async {
         let (_, body) = agent.try_get("/v1/agent/why").await?;
         (serde_json::from_str::<Value>(&body).ok()?["Code"] == code).then_some(())

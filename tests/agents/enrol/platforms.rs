@@ -74,7 +74,7 @@ async fn google_instance_joins_once_issuer_is_reachable() {
     ];
     issuer.fail(usize::MAX);
     let client = cluster.client(2, &flags, issuer.machine(claims("shop", "2", "n2")).await);
-    says(&client, "discovery-failed", "status 503").await;
+    until_reported(&client, "discovery-failed", "status 503").await;
     assert_eq!(cluster.records().await.len(), 0);
     issuer.fail(0);
     cluster.admits(&client, "n2").await;
@@ -92,7 +92,7 @@ async fn google_instance_joins_once_issuer_is_reachable() {
         (json!({"email": "a@shop"}), "names no instance"),
     ];
     for (n, (claims, words)) in (3..).zip(refusals) {
-        says(
+        until_reported(
             &cluster.client(n, &flags, issuer.machine(claims).await),
             "credentials",
             words,

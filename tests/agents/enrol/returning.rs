@@ -91,7 +91,7 @@ async fn client_returns_to_its_last_servers_unless_its_join_sources_were_changed
     leave(&mut client).await;
 
     client = world.agent(2, &[&token, &world.list([9]).concat()]);
-    says(&client, "peers-unreachable", "").await;
+    until_reported(&client, "peers-unreachable", "").await;
     assert!(!client.log_text().contains("members of the last life"));
 }
 
@@ -107,5 +107,5 @@ async fn listed_clients_without_a_token_do_not_block_the_bootstrap() {
         client.logged("agent running").await;
     }
     let flags = ["-server", "-bootstrap-expect=1", "-secret-file", &path];
-    says(&world.agent(1, &[&all[..], &flags].concat()), "ready", "").await;
+    until_reported(&world.agent(1, &[&all[..], &flags].concat()), "ready", "").await;
 }

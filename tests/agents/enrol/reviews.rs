@@ -49,7 +49,7 @@ impl Site {
 
     async fn serving(&self, n: u8, flags: &[&str]) -> Agent {
         let client = self.client(n, flags);
-        says(&client, "ready", "").await;
+        until_reported(&client, "ready", "").await;
         client
     }
 
@@ -124,7 +124,7 @@ async fn disk_at_an_unlisted_address_is_reported_without_its_token_and_stays_out
         .await;
     site.run(&["secure-join", "revoke", "-free-machine", "n2"])
         .await;
-    says(&earlier_machine, "ready", "").await;
+    until_reported(&earlier_machine, "ready", "").await;
     site.refuses(
         2,
         &[&token, "-node=other", &site.bind(4)],
@@ -232,14 +232,14 @@ async fn name_passes_to_a_newcomer_or_a_copy_only_once_its_owner_no_longer_runs(
             .await;
     }
     owner.restart();
-    says(&owner, "ready", "").await;
+    until_reported(&owner, "ready", "").await;
 
     newcomer.kill().await;
     api.lock().unwrap().set(&site.world, 3, "web", "off");
     owner.signal("TERM").await;
     owner.ended().await;
     api.lock().unwrap().set(&site.world, 2, "web", "off");
-    says(&copy, "ready", "").await;
+    until_reported(&copy, "ready", "").await;
     assert_eq!(site.record("n2").await["Machine"], "4");
 
     // The earlier machine can still be revoked, and its successor stays.
@@ -259,7 +259,7 @@ async fn server_names_an_agent_that_gossip_keeps_out() {
     let server = world.agent(1, &["-server", "-bootstrap"]);
     let join = world.list([1]).concat();
     let owner = world.agent(2, &[&join]);
-    says(&owner, "ready", "").await;
+    until_reported(&owner, "ready", "").await;
     let _newcomer = world.agent(3, &[&join, "-node=n2", EAGER]);
     let wanted = format!(
         "keeps these agents out: n2 ({}:8301) by its name",
@@ -298,7 +298,7 @@ async fn plug_in_of_a_rule_is_loaded_once_it_is_installed() {
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     std::fs::rename(program, site.world.path("quorate-provider-rack")).unwrap();
     site.warns("machine-list-failed", false).await;
-    says(&client, "ready", "").await;
+    until_reported(&client, "ready", "").await;
 }
 
 #[tokio::test]

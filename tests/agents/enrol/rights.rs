@@ -172,7 +172,7 @@ async fn leader_with_a_misspelt_rule_takes_no_grant_and_hands_over() {
     };
     let servers: Vec<Agent> = (1..).zip(&files).map(server).collect();
     for server in &servers {
-        says(server, "ready", "").await;
+        until_reported(server, "ready", "").await;
     }
     let cluster = Secured { servers, world };
     let trust = format!("-hcl=secure_join {{ ca_digest = {digest:?} }}");

@@ -9,7 +9,7 @@ async fn cluster() -> (Secured, String) {
     let world = World::new();
     let (file, _) = init(&world, "cluster.secret").await;
     let servers = vec![server(&world, 1, &file, &[])];
-    says(&servers[0], "ready", "").await;
+    until_reported(&servers[0], "ready", "").await;
     (Secured { servers, world }, file)
 }
 
@@ -23,7 +23,7 @@ fn server(world: &World, n: u8, file: &str, more: &[&str]) -> Agent {
 async fn restart(server: &mut Agent) {
     server.kill().await;
     server.restart();
-    says(server, "ready", "").await;
+    until_reported(server, "ready", "").await;
 }
 
 /// Rotates the file, and waits until the running servers have finished.
@@ -95,7 +95,7 @@ async fn client_that_was_off_catches_up_and_an_older_join_token_ends() {
     shows(&cluster, [&[], &["n2"], &[]]).await;
 
     let late = cluster.client(4, &[&older], Env::new());
-    says(&late, "credentials", "the join token is unknown").await;
+    until_reported(&late, "credentials", "the join token is unknown").await;
     let _new = enrolled(&cluster, 5, &token(&cluster, &[]).await).await;
     off.restart();
     off.logged("certificate renewed").await;
@@ -277,7 +277,7 @@ async fn theft_ends_old_tokens_and_keeps_the_gossip_key_until_the_review() {
         .await;
     status_has(&cluster, &["confirm-review"]).await;
     let thief = cluster.client(3, &[&image], Env::new());
-    says(&thief, "credentials", "token").await;
+    until_reported(&thief, "credentials", "token").await;
     restart(&mut cluster.servers[0]).await;
     status_has(&cluster, &["confirm-review"]).await;
     assert!(has_old_key(&cluster).await);
@@ -286,7 +286,7 @@ async fn theft_ends_old_tokens_and_keeps_the_gossip_key_until_the_review() {
     status_has(&cluster, &["no rotation is under way"]).await;
     assert!(!has_old_key(&cluster).await);
     let _new = enrolled(&cluster, 4, &admit_group(&cluster).await).await;
-    says(&running, "ready", "").await;
+    until_reported(&running, "ready", "").await;
     thief.logged("certificate").await;
 }
 
@@ -311,7 +311,7 @@ async fn new_management_token_is_stored_only_as_its_digest() {
         1,
         &["-server", "-bootstrap", &format!("-secret-file={file}")],
     );
-    says(&server, "ready", "").await;
+    until_reported(&server, "ready", "").await;
     quorate(&["secure-join", "rotate", &file], None).await;
     let new = show("management-token", &file).await;
     let path = format!("/v1/acl/tokens?token={new}");

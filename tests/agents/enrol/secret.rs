@@ -155,7 +155,7 @@ impl Deployment {
 
     pub(crate) async fn are_ready(&self) {
         for server in &self.servers {
-            says(server, "ready", "").await;
+            until_reported(server, "ready", "").await;
         }
     }
 
@@ -303,7 +303,7 @@ async fn datacenters_share_the_secret_file_but_no_node() {
     let servers = [server(1, "-datacenter=dc1"), server(2, "-datacenter=dc2")];
     let mut cas = Vec::new();
     for server in &servers {
-        says(server, "ready", "").await;
+        until_reported(server, "ready", "").await;
         let roots = server.get_json("/v1/agent/connect/ca/roots").await;
         cas.push(roots["ActiveRootID"].clone());
     }
@@ -313,8 +313,8 @@ async fn datacenters_share_the_secret_file_but_no_node() {
     let token: Value = serde_json::from_str(&token).unwrap();
     let token = format!("-join-token={}", token["Token"].as_str().unwrap());
     let client = |n, dc, at: u8| world.agent(n, &[&token, dc, &world.list([at])[0]]);
-    says(&client(3, "-datacenter=dc1", 1), "ready", "").await;
-    says(&client(4, "-datacenter=dc1", 2), "tls-mismatch", "").await;
+    until_reported(&client(3, "-datacenter=dc1", 1), "ready", "").await;
+    until_reported(&client(4, "-datacenter=dc1", 2), "tls-mismatch", "").await;
     client(5, "-datacenter=dc2", 2)
         .logged("the join token is unknown")
         .await;
@@ -336,7 +336,7 @@ async fn server_with_another_secret_file_is_told_to_compare_the_files() {
         server(2, init(&world, "other.secret").await),
     ];
     for (n, server) in (1..).zip(&servers) {
-        says(server, "tls-mismatch", "").await;
+        until_reported(server, "tls-mismatch", "").await;
         let token = world.path(&format!("data-{n}/agent-recovery-token"));
         let token = std::fs::read_to_string(token).unwrap();
         let path = format!("/v1/agent/why?token={}", token.trim());
@@ -390,7 +390,7 @@ async fn unrelated_secret_file_is_reported_until_its_token_is_deleted() {
     std::fs::copy(&first, world.path("cluster.secret")).unwrap();
     let file = format!("-secret-file={}", world.path("cluster.secret").display());
     let mut server = world.agent(1, &["-server", "-bootstrap", &file]);
-    says(&server, "ready", "").await;
+    until_reported(&server, "ready", "").await;
     let root = restart_with_file(&world, &mut server, &first).await;
     let first_id = accessor_of(&server, &root).await;
 
@@ -449,7 +449,7 @@ async fn secret_command_holds_up_neither_a_signal_nor_the_start() {
     waiting.signal("TERM").await;
     assert_eq!(waiting.ended().await, Some(1));
     waiting.logged("caught a signal during the start").await;
-    says(&server(2, &format!("cat {path}; {linger} &")), "ready", "").await;
+    until_reported(&server(2, &format!("cat {path}; {linger} &")), "ready", "").await;
 }
 
 #[tokio::test]
@@ -461,19 +461,19 @@ async fn server_signs_a_new_certificate_as_its_clock_advances() {
     let month_ago = Clock::new(&world).env_while(-30 * 86_400, &is_wrong);
     let flags = ["-server", "-bootstrap", &format!("-secret-file={path}")];
     let server = world.agent_in(1, &flags, month_ago);
-    says(&server, "ready", "").await;
+    until_reported(&server, "ready", "").await;
     let platform = any_proof(&world);
     let client = |n, digest: &str| {
         let digest = format!("-ca-digest={digest}");
         world.agent(n, &[&digest, &platform, &world.list([1])[0], EAGER])
     };
     let trusting = client(2, &format!("{other},{digest}"));
-    says(&trusting, "tls-mismatch", "expired").await;
+    until_reported(&trusting, "tls-mismatch", "expired").await;
     trusting.logged("correct the wrong clock").await;
     std::fs::remove_file(is_wrong).unwrap();
     // Only a server that has passed the check gets a proof to refuse.
     trusting.logged("no rule is for k8s").await;
-    says(&client(3, &other), "tls-mismatch", "").await;
+    until_reported(&client(3, &other), "tls-mismatch", "").await;
 }
 
 #[tokio::test]
@@ -491,7 +491,7 @@ async fn listed_client_that_waits_to_enrol_does_not_block_the_bootstrap() {
     let mut flags = vec!["-server", "-bootstrap-expect=1", &secret];
     flags.extend(listed.iter().map(String::as_str));
     let server = world.agent(1, &flags);
-    says(&server, "ready", "").await;
+    until_reported(&server, "ready", "").await;
 }
 
 /// The settings of a client with a proof that no rule admits.
@@ -534,7 +534,7 @@ async fn servers_name_one_that_restarts_with_another_secret_file() {
     let file = format!("-secret-file={}", world.path("cluster.secret").display());
     let mut servers = world.servers(3, &[&file, SOON]);
     for server in &servers {
-        says(server, "ready", "").await;
+        until_reported(server, "ready", "").await;
     }
     let show = ["secure-join", "show", "management-token", &right];
     let root = quorate(&show, None).await.stdout;

@@ -41,7 +41,7 @@ async fn start() -> (Secured, StandIn) {
         IN_AWS,
     ];
     cluster.servers[0] = cluster.world.agent_in(1, &flags, account(&ec2, &own));
-    says(&cluster.servers[0], "ready", "").await;
+    until_reported(&cluster.servers[0], "ready", "").await;
     (cluster, ec2)
 }
 

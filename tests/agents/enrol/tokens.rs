@@ -33,7 +33,7 @@ async fn join_token_admits_one_client_until_it_is_revoked() {
     let stored = std::fs::metadata(cluster.world.path("data-2/enrolment.record")).unwrap();
     assert_eq!(stored.permissions().mode() & 0o077, 0);
     let second = cluster.client(3, &[&token], Env::new());
-    says(&second, "credentials", "unknown, expired or spent").await;
+    until_reported(&second, "credentials", "unknown, expired or spent").await;
 
     let accessor = cluster.records().await[0]["AccessorID"].clone();
     let path = format!("/v1/acl/token/{}", accessor.as_str().unwrap());
@@ -128,14 +128,14 @@ async fn join_token_is_bound_to_its_ca_datacenter_and_name() {
         ),
     ];
     for (n, (flags, code, words)) in (2..).zip(refusals) {
-        says(&cluster.client(n, &flags, Env::new()), code, words).await;
+        until_reported(&cluster.client(n, &flags, Env::new()), code, words).await;
     }
     assert_eq!(cluster.records().await, [Value::Null; 0]);
     let listed = cluster.get("/v1/secure-join/tokens").await;
     assert_eq!(listed[0]["Uses"], 5);
     let id = listed[0]["ID"].as_str().unwrap();
     cluster.run(&["secure-join", "token", "delete", id]).await;
-    says(
+    until_reported(
         &cluster.client(9, &[&token], Env::new()),
         "credentials",
         "unknown",
@@ -160,7 +160,7 @@ async fn join_token_used_at_two_servers_at_once_admits_one_client() {
         (second, first)
     };
     cluster.admits(&winner, name).await;
-    says(&loser, "credentials", "unknown, expired or spent").await;
+    until_reported(&loser, "credentials", "unknown, expired or spent").await;
     assert_eq!(cluster.records().await.len(), 1);
 }
 
@@ -172,7 +172,7 @@ async fn name_of_a_live_client_is_refused() {
     cluster.admits(&client, "n2").await;
     let before = cluster.records().await;
     let second = cluster.client(3, &[&token, "-node=N2"], Env::new());
-    says(&second, "credentials", "another node has this name").await;
+    until_reported(&second, "credentials", "another node has this name").await;
     second.logged("set another `node_name`").await;
     assert_eq!(cluster.records().await, before);
 }
@@ -191,7 +191,7 @@ async fn name_of_a_failed_server_is_refused() {
     };
     cluster.servers.remove(at).kill().await;
     let client = cluster.client(4, &[&token, name], Env::new());
-    says(&client, "credentials", "a server has this name").await;
+    until_reported(&client, "credentials", "a server has this name").await;
     assert_eq!(cluster.records().await, [Value::Null; 0]);
 }
 
@@ -202,7 +202,7 @@ async fn client_that_lost_the_response_joins_with_its_spent_token() {
     // Without a server, the client stores its key and nothing else.
     cluster.servers[0].kill().await;
     let mut client = cluster.client(2, &[&token], Env::new());
-    says(&client, "peers-unreachable", "no server port answers").await;
+    until_reported(&client, "peers-unreachable", "no server port answers").await;
     let file = cluster.world.path("data-2/enrolment.record");
     let only_key = std::fs::read(&file).unwrap();
     cluster.servers[0].restart();
@@ -321,7 +321,7 @@ async fn clock_that_is_ahead_for_a_while_deletes_nothing() {
     cluster.servers[0].kill().await;
     let flags = ["-server", "-bootstrap-expect=1", &files[0], &files[1]];
     cluster.servers[0] = world.agent_in(1, &flags, env);
-    says(&cluster.servers[0], "ready", "").await;
+    until_reported(&cluster.servers[0], "ready", "").await;
     token(&cluster, &[]).await;
     std::fs::remove_file(is_wrong).unwrap();
 

@@ -15,7 +15,7 @@ async fn verifies(world: &World, n: u8, count: usize, agents: &[&Agent]) {
     .await;
     let ca = format!("-ca-file={}", file.display());
     for agent in agents {
-        says(agent, "ready", "").await;
+        until_reported(agent, "ready", "").await;
         let url = format!("https://{}:8501", agent.addr());
         let ran = quorate(
             &["catalog", "datacenters", &ca, "-tls-server-name=localhost"],
@@ -33,7 +33,7 @@ async fn one_file_verifies_servers_and_clients_through_rotations() {
     let (file, _) = init(&world, "cluster.secret").await;
     let secret = format!("-secret-file={file}");
     let server = world.agent(1, &["-server", "-bootstrap", &secret, HTTPS]);
-    says(&server, "ready", "").await;
+    until_reported(&server, "ready", "").await;
     let url = server.url("");
     let run = async |words: &[&str]| {
         let ran = quorate(&[&["secure-join"], words].concat(), Some(url.clone())).await;

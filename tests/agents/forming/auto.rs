@@ -308,7 +308,7 @@ async fn lone_server_names_the_group_that_auto_searched() {
             quorate_agent::Internals::of(&agent)
                 .node("")
                 .why()
-                .said
+                .readiness
                 .line,
         )
         .filter(|line| line.contains("searched only"))

@@ -15,15 +15,15 @@ async fn join_to_wrong_cluster_merges_nothing() {
             let (from, to) = (pair.agent(from), pair.agent(to));
             let address = to.addr().to_string();
             let http = format!("{}:8500", from.addr());
-            let said = quorate(&["join", &address], Some(http)).await;
-            assert_eq!(said.code, Some(1), "{said:?}");
+            let output = quorate(&["join", &address], Some(http)).await;
+            assert_eq!(output.code, Some(1), "{output:?}");
             if matches!(seal, Seal::OwnKeys) {
-                assert!(said.stderr.contains("gossip key mismatch"), "{said:?}");
+                assert!(output.stderr.contains("gossip key mismatch"), "{output:?}");
                 refused(to, seal).await;
                 continue;
             }
             for id in x.iter().chain(&y) {
-                assert!(said.stderr.contains(id), "{said:?}");
+                assert!(output.stderr.contains(id), "{output:?}");
             }
             for side in [from, to] {
                 refused(side, seal).await;

@@ -182,13 +182,21 @@ async fn joining_own_address_fails_with_explanation() {
         "{body}"
     );
     for args in [&["join", own.as_str()][..], &["join", &own, &nobody]] {
-        let said = quorate(args, api.clone()).await;
-        assert_eq!((said.code, said.stdout.as_str()), (Some(1), ""), "{said:?}");
-        let lines: Vec<&str> = said.stderr.lines().collect();
-        assert_eq!(lines.len(), args.len(), "{said:?}");
+        let output = quorate(args, api.clone()).await;
+        assert_eq!(
+            (output.code, output.stdout.as_str()),
+            (Some(1), ""),
+            "{output:?}"
+        );
+        let lines: Vec<&str> = output.stderr.lines().collect();
+        assert_eq!(lines.len(), args.len(), "{output:?}");
         let names_it = |line: &&&str| line.contains("this agent's own address");
-        assert_eq!(lines.iter().filter(names_it).count(), 1, "{said:?}");
-        assert_eq!(lines.last(), Some(&"Failed to join any nodes."), "{said:?}");
+        assert_eq!(lines.iter().filter(names_it).count(), 1, "{output:?}");
+        assert_eq!(
+            lines.last(),
+            Some(&"Failed to join any nodes."),
+            "{output:?}"
+        );
     }
     assert_eq!(lonely.members(1).await, ["n1"]);
     let line = lonely.logged("(LAN) couldn't join").await;

@@ -110,7 +110,7 @@ async fn servers_that_all_lost_their_data_wait_for_the_operator() {
     client.sees(4).await;
     change_all(&mut servers, "rm node-id").await;
     for server in &servers {
-        says(server, command).await;
+        until_reported(server, command).await;
     }
     let refused = world.run_recover(1, "").await;
     assert!(refused.stderr.contains("-keep takes back"), "{refused:?}");
@@ -128,7 +128,7 @@ async fn servers_that_all_lost_their_data_wait_for_the_operator() {
     drop(client);
 
     change_all(&mut servers, "rm -r raft").await;
-    says(&servers[0], command).await;
+    until_reported(&servers[0], command).await;
     assert!(world.recover(1, "-empty").await.contains(&cluster.id));
     servers[0].write("after", "1").await;
 }
@@ -146,8 +146,8 @@ async fn live_copy_with_the_same_raft_id_is_named_and_ignored() {
     servers[0].sees(3).await;
     let copy = world.newcomer(4, &[1]);
     let line = format!("n4 has the raft id {} of n3", raft_id(&servers[2]).await);
-    says(&servers[0], &line).await;
-    says(&copy, "\"node-id-conflict\"").await;
+    until_reported(&servers[0], &line).await;
+    until_reported(&copy, "\"node-id-conflict\"").await;
     servers[2].write("after", "2").await;
     cluster.holds(&servers[2]).await;
     let logs: String = servers.iter().map(Agent::log_text).collect();
@@ -160,7 +160,7 @@ async fn dead_voter_that_stays_is_reported_with_the_command_that_removes_it() {
     let world = World::new();
     let (mut servers, _) = three(&world).await;
     servers.pop().unwrap().kill().await;
-    says(&servers[0], "`quorate force-leave n3`").await;
+    until_reported(&servers[0], "`quorate force-leave n3`").await;
     assert_eq!(servers[0].put("/v1/agent/force-leave/n3", "").await.0, 200);
     all_vote(&servers).await;
     eventually("the warning ends", || async {
@@ -171,7 +171,7 @@ async fn dead_voter_that_stays_is_reported_with_the_command_that_removes_it() {
 }
 
 /// Waits until the agent's status has these words.
-async fn says(agent: &Agent, words: &str) {
+async fn until_reported(agent: &Agent, words: &str) {
     eventually(&format!("{} says {words}", agent.addr()), || async {
         let (_, why) = agent.try_get("/v1/agent/why").await?;
         why.contains(words).then_some(())

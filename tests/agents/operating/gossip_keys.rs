@@ -32,11 +32,11 @@ fn servers(world: &World) -> [Agent; 3] {
     })
 }
 
-async fn says(agent: &Agent, code: &str) {
+async fn until_reported(agent: &Agent, code: &str) {
     eventually(&format!("{} says {code}", agent.addr()), || async {
         let (_, body) = agent.try_get("/v1/agent/why").await?;
-        let said: Value = serde_json::from_str(&body).ok()?;
-        (said["Code"] == code).then_some(())
+        let output: Value = serde_json::from_str(&body).ok()?;
+        (output["Code"] == code).then_some(())
     })
     .await;
 }
@@ -88,15 +88,15 @@ async fn a_bad_key_changes_nothing(world: &World, agent: &Agent) {
     assert_eq!(status, 500);
     agent.signal("HUP").await;
     let line = agent.logged("settings not reloaded").await;
-    for said in [body, line] {
+    for output in [body, line] {
         for text in [
             "n1.hcl:2:19: encrypt_accept = ",
             "hidden",
             "is 9 bytes long",
         ] {
-            assert!(said.contains(text), "{said}");
+            assert!(output.contains(text), "{output}");
         }
-        assert!(!said.contains("bm90"), "{said}");
+        assert!(!output.contains("bm90"), "{output}");
     }
     assert_eq!(shown(agent).await, before);
 }
@@ -119,7 +119,7 @@ async fn gossip_key_rotates_by_reload_without_failures() {
     let client = Arc::new(world.agent(4, &[&file, &list[0]]));
     let agents: Vec<&Agent> = servers.iter().chain([&*client]).collect();
     for agent in &agents {
-        says(agent, "ready").await;
+        until_reported(agent, "ready").await;
         agent.sees(4).await;
     }
     let writer = Writer::start(Arc::clone(&client));
@@ -151,7 +151,7 @@ async fn gossip_key_rotates_by_reload_without_failures() {
             BTreeMap::from([(new.clone(), "primary".to_owned())])
         );
         agent.sees(4).await;
-        says(agent, "ready").await;
+        until_reported(agent, "ready").await;
         was_quiet(agent).await;
     }
     let api = format!("{}:8500", servers[0].addr());
@@ -164,7 +164,7 @@ async fn server_down_during_rotation_rejoins_with_accepted_key() {
     let world = World::new();
     let [first, second, mut third] = servers(&world);
     for agent in [&first, &second, &third] {
-        says(agent, "ready").await;
+        until_reported(agent, "ready").await;
     }
     for (n, agent) in [(1, &first), (2, &second), (3, &third)] {
         set(&world, n, ROUNDS[0]);
@@ -179,7 +179,7 @@ async fn server_down_during_rotation_rejoins_with_accepted_key() {
     // The third server still encrypts with the old key. The others must report that before the key
     // is removed.
     third.restart();
-    says(&third, "ready").await;
+    until_reported(&third, "ready").await;
     for agent in [&first, &second, &third] {
         agent.sees(3).await;
     }
@@ -199,7 +199,7 @@ async fn server_down_during_rotation_rejoins_with_accepted_key() {
     // Correcting the file needs no restart.
     set(&world, 3, ROUNDS[2]);
     reload(&third).await;
-    says(&third, "ready").await;
+    until_reported(&third, "ready").await;
     for agent in [&first, &second, &third] {
         agent.sees(3).await;
     }

@@ -44,15 +44,15 @@ async fn leadership_transfers_to_named_server() {
             .find(|server| server.addr() != world.addr(n))
             .unwrap();
         if follower.led().await == target {
-            let said = operate(follower, &["raft", "transfer-leader", &id]).await;
-            assert_eq!(said.code, Some(1), "{said:?}");
+            let output = operate(follower, &["raft", "transfer-leader", &id]).await;
+            assert_eq!(output.code, Some(1), "{output:?}");
             let told = "Error transfering leadership: ";
-            assert!(said.stderr.contains(told), "{said:?}");
-            assert!(said.stderr.contains("to itself"), "{said:?}");
+            assert!(output.stderr.contains(told), "{output:?}");
+            assert!(output.stderr.contains("to itself"), "{output:?}");
             continue;
         }
-        let said = operate(follower, &["raft", "transfer-leader", &id]).await;
-        assert_eq!(said.stdout, "Success\n", "{said:?}");
+        let output = operate(follower, &["raft", "transfer-leader", &id]).await;
+        assert_eq!(output.stdout, "Success\n", "{output:?}");
         for server in &servers {
             eventually("all follow the new leader", || async {
                 (server.leader().await == target).then_some(())
@@ -60,15 +60,15 @@ async fn leadership_transfers_to_named_server() {
             .await;
         }
     }
-    let said = operate(&servers[0], &["raft", "transfer-leader", "-id=nobody"]).await;
+    let output = operate(&servers[0], &["raft", "transfer-leader", "-id=nobody"]).await;
     let told = "Could not find address for server id nobody";
-    assert!(said.stderr.contains(told), "{said:?}");
+    assert!(output.stderr.contains(told), "{output:?}");
 
     // A leader that is removed hands leadership over and stops.
     let leader = servers[0].led().await;
     let flag = format!("-address={leader}");
-    let said = operate(&servers[1], &["raft", "remove-peer", &flag]).await;
-    assert_eq!(said.code, Some(0), "{said:?}");
+    let output = operate(&servers[1], &["raft", "remove-peer", &flag]).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
     eventually("another leads", || async {
         let now = servers[1].leader().await;
         (!now.is_empty() && now != leader).then_some(())
@@ -96,8 +96,8 @@ async fn remove_peer_removes_dead_server_but_keeps_quorum() {
     // Once the leader has noticed that one server is dead, removing a living one must be refused.
     let refused = eventually("the leader misses the dead one", || async {
         let id = format!("-id={}", ids["n2"]);
-        let said = operate(&client, &["raft", "remove-peer", &id]).await;
-        (said.code == Some(1)).then_some(said)
+        let output = operate(&client, &["raft", "remove-peer", &id]).await;
+        (output.code == Some(1)).then_some(output)
     });
     let dead_is_missed = eventually("gossip misses the dead one", || async {
         (client.members(4).await == ["n3"]).then_some(())
@@ -106,16 +106,16 @@ async fn remove_peer_removes_dead_server_but_keeps_quorum() {
     let refused = refused.await;
     assert!(refused.stderr.contains("no quorum"), "{refused:?}");
 
-    let said = operate(&client, &["raft", "remove-peer", "-address=192.0.2.9:8300"]).await;
+    let output = operate(&client, &["raft", "remove-peer", "-address=192.0.2.9:8300"]).await;
     let told = r#"Error removing peer: Unexpected response code: 500 (address "192.0.2.9:8300" was not found in the Raft configuration; "#;
-    assert!(said.stderr.starts_with(told), "{said:?}");
+    assert!(output.stderr.starts_with(told), "{output:?}");
     let address = format!("{}:8300", world.addr(3));
     let flag = format!("-address={address}");
-    let said = operate(&client, &["raft", "remove-peer", &flag]).await;
+    let output = operate(&client, &["raft", "remove-peer", &flag]).await;
     assert_eq!(
-        said.stdout,
+        output.stdout,
         format!("Removed peer with address {address:?}\n"),
-        "{said:?}"
+        "{output:?}"
     );
     let left = self::ids(&client).await;
     assert_eq!(left.keys().collect::<Vec<_>>(), ["n1", "n2"]);
@@ -153,7 +153,7 @@ fn known(server: Server) -> bootstrap::Peer {
         announced: None,
         status: MemberStatus::Alive,
         contact: bootstrap::Contact::Answered,
-        last_said: Some(bootstrap::BootstrapState::Blank),
+        last_state: Some(bootstrap::BootstrapState::Blank),
     }
 }
 
@@ -233,24 +233,24 @@ async fn abandon_frees_servers_bound_to_lost_proposer() {
         assert!(line.contains("n8"), "{line}");
     }
     // A server that is not bound to a bootstrap proposal has nothing to abandon.
-    let said = operate(&servers[2], &["bootstrap", "abandon"]).await;
-    assert_eq!(said.code, Some(1), "{said:?}");
+    let output = operate(&servers[2], &["bootstrap", "abandon"]).await;
+    assert_eq!(output.code, Some(1), "{output:?}");
     let told = "no bootstrap is in progress on this server";
-    assert!(said.stderr.contains(told), "{said:?}");
+    assert!(output.stderr.contains(told), "{output:?}");
 
     // Abandoning the proposal on one server also releases the other server bound to it.
-    let said = operate(&servers[1], &["bootstrap", "abandon"]).await;
-    assert_eq!(said.code, Some(0), "{said:?}");
-    assert!(said.stdout.contains("is restarting"), "{said:?}");
-    assert!(said.stdout.contains(&lost.to_string()), "{said:?}");
+    let output = operate(&servers[1], &["bootstrap", "abandon"]).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert!(output.stdout.contains("is restarting"), "{output:?}");
+    assert!(output.stdout.contains(&lost.to_string()), "{output:?}");
     assert!(
-        said.stdout.contains("still reports founding-blocked"),
-        "{said:?}"
+        output.stdout.contains("still reports founding-blocked"),
+        "{output:?}"
     );
     for server in &servers {
         server.led().await;
         assert_ne!(server.cluster_id().await, lost.to_string());
-        let said = operate(server, &["bootstrap", "abandon"]).await;
-        assert!(said.stderr.contains("is a member of it"), "{said:?}");
+        let output = operate(server, &["bootstrap", "abandon"]).await;
+        assert!(output.stderr.contains("is a member of it"), "{output:?}");
     }
 }

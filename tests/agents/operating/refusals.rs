@@ -40,8 +40,8 @@ async fn flags_that_contradict_each_other_are_named() {
         ),
     ];
     for (flags, named) in rows {
-        let said = refused(&world, 1, flags).await;
-        assert!(said.contains(named), "{flags:?}: {said}");
+        let output = refused(&world, 1, flags).await;
+        assert!(output.contains(named), "{flags:?}: {output}");
     }
 }
 
@@ -69,10 +69,10 @@ async fn broken_config_file_is_named_with_its_line() {
     for (name, content, named) in rows {
         let path = world.write(name, content);
         let flag = format!("-config-file={}", path.display());
-        let said = refused(&world, 1, &[&flag]).await;
+        let output = refused(&world, 1, &[&flag]).await;
         assert!(
-            said.contains(named) && said.contains(name),
-            "{name}: {said}"
+            output.contains(named) && output.contains(name),
+            "{name}: {output}"
         );
         let validated = quorate(&["validate", path.to_str().unwrap()], None).await;
         assert_eq!(validated.code, Some(1), "{name}: {validated:?}");
@@ -88,10 +88,10 @@ async fn data_directory_that_another_agent_holds_is_refused() {
     let last = args.len() - 1;
     args[last] = world.flags(1)[last].clone();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let said = quorate(&args, None).await;
-    assert_eq!(said.code, Some(1), "{said:?}");
+    let output = quorate(&args, None).await;
+    assert_eq!(output.code, Some(1), "{output:?}");
     let data = world.path("data-1").display().to_string();
-    assert!(said.stderr.contains(&data), "{said:?}");
+    assert!(output.stderr.contains(&data), "{output:?}");
 }
 
 #[tokio::test]
@@ -132,10 +132,10 @@ async fn address_in_use_is_named() {
         args.retain(|arg| !arg.starts_with(flag));
         args.push(addr);
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        let said = quorate(&args, None).await;
-        assert_eq!(said.code, Some(1), "{said:?}");
+        let output = quorate(&args, None).await;
+        assert_eq!(output.code, Some(1), "{output:?}");
         let named = format!("{}:{port}", world.addr(1));
-        assert!(said.stderr.contains(&named), "{said:?}");
+        assert!(output.stderr.contains(&named), "{output:?}");
         assert!(
             !world.path("data-2").exists(),
             "wrote before the address was known to be free"
@@ -149,12 +149,12 @@ async fn join_that_reaches_nobody_is_an_error() {
     let agent = world.agent(1, &["-server"]);
     agent.get("/v1/agent/self").await;
     let nobody = world.addr(99).to_string();
-    let said = quorate(&["join", &nobody], Some(format!("{}:8500", agent.addr()))).await;
-    assert_eq!(said.code, Some(1));
-    assert!(said.stderr.contains(&nobody), "{said:?}");
+    let output = quorate(&["join", &nobody], Some(format!("{}:8500", agent.addr()))).await;
+    assert_eq!(output.code, Some(1));
+    assert!(output.stderr.contains(&nobody), "{output:?}");
     assert!(
-        said.stderr.contains("Failed to join any nodes."),
-        "{said:?}"
+        output.stderr.contains("Failed to join any nodes."),
+        "{output:?}"
     );
 }
 
@@ -187,8 +187,8 @@ async fn join_to_server_port_suggests_gossip_port() {
 
 #[tokio::test]
 async fn unknown_command_exits_127() {
-    let said = quorate(&["discombobulate"], None).await;
-    assert_eq!(said.code, Some(127), "{said:?}");
+    let output = quorate(&["discombobulate"], None).await;
+    assert_eq!(output.code, Some(127), "{output:?}");
 }
 
 #[tokio::test]

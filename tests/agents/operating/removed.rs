@@ -8,8 +8,8 @@ use crate::support::{Agent, SOON, STEADY, World, eventually, follow_reset, quora
 async fn take_out(world: &World, n: u8, through: &Agent) {
     let http = format!("{}:8500", through.addr());
     let flag = format!("-address={}:8300", world.addr(n));
-    let said = quorate(&["operator", "raft", "remove-peer", &flag], Some(http)).await;
-    assert_eq!(said.code, Some(0), "{said:?}");
+    let output = quorate(&["operator", "raft", "remove-peer", &flag], Some(http)).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
     assert!(!configuration(through).await.contains(&format!("n{n}")));
 }
 

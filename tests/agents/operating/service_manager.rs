@@ -284,8 +284,8 @@ async fn removed_server_reports_to_systemd_probes_and_log() {
     let begin = Instant::now();
     let flag = format!("-address={}:8300", servers[out].addr());
     let through = Some(format!("{}:8500", servers[0].addr()));
-    let said = quorate(&["operator", "raft", "remove-peer", &flag], through).await;
-    assert_eq!(said.code, Some(0), "{said:?}");
+    let output = quorate(&["operator", "raft", "remove-peer", &flag], through).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
     let mut probed = None;
     while let Some((status, body)) = servers[out].try_get("/v1/status/ready").await {
         if body.starts_with("removed: ") {

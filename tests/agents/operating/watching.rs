@@ -38,10 +38,10 @@ impl Watch {
     /// Waits for the end. Returns the exit code and standard error.
     async fn ended(mut self) -> (Option<i32>, String) {
         let status = tokio::time::timeout(PATIENCE, self.child.wait()).await;
-        let mut said = String::new();
+        let mut output = String::new();
         let mut stderr = self.child.stderr.take().unwrap();
-        stderr.read_to_string(&mut said).await.unwrap();
-        (status.expect("still runs").unwrap().code(), said)
+        stderr.read_to_string(&mut output).await.unwrap();
+        (status.expect("still runs").unwrap().code(), output)
     }
 
     async fn interrupt(&self) {
@@ -121,10 +121,10 @@ async fn watch_through_a_pipe_prints_a_line_per_change() {
     // The server may have warned of the killed client, and warnings come first.
     while !watch.line().await.starts_with("ready: ") {}
     server.kill().await;
-    let (code, said) = watch.ended().await;
+    let (code, output) = watch.ended().await;
     assert_eq!(code, Some(1));
-    assert!(said.starts_with("Error querying agent: Get "), "{said}");
-    assert!(said.ends_with("stopping the watch\n"), "{said}");
+    assert!(output.starts_with("Error querying agent: Get "), "{output}");
+    assert!(output.ends_with("stopping the watch\n"), "{output}");
 }
 
 #[tokio::test]

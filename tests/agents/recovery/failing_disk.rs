@@ -33,17 +33,17 @@ async fn plan_works_on_read_only_directory() {
     let before = files(&here);
     let disk = FaultyDisk::new(&world);
     disk.fail("open", Errno::ReadOnly, "origin");
-    let said = recover(&disk, &here, "--plan").await;
-    assert_eq!(said.code, Some(0), "{said:?}");
+    let output = recover(&disk, &here, "--plan").await;
+    assert_eq!(output.code, Some(0), "{output:?}");
     for part in ["has these servers", "will be lost"] {
-        assert!(said.stdout.contains(part), "{said:?}");
+        assert!(output.stdout.contains(part), "{output:?}");
     }
     assert_eq!(files(&here), before);
     // `--apply` needs to write. Its one line of output names the file.
-    let said = recover(&disk, &here, "--apply").await;
-    assert_eq!(said.code, Some(1));
-    assert_eq!(said.stderr.trim().lines().count(), 1, "{said:?}");
-    assert!(said.stderr.contains("origin/lock"), "{said:?}");
+    let output = recover(&disk, &here, "--apply").await;
+    assert_eq!(output.code, Some(1));
+    assert_eq!(output.stderr.trim().lines().count(), 1, "{output:?}");
+    assert!(output.stderr.contains("origin/lock"), "{output:?}");
     assert_eq!(files(&here), before);
 }
 

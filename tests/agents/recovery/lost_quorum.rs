@@ -46,9 +46,9 @@ async fn recover(dir: &Path, how: &str) -> Output {
 }
 
 async fn recovered(dir: &Path, how: &str) -> String {
-    let said = recover(dir, how).await;
-    assert_eq!(said.code, Some(0), "{said:?}");
-    said.stdout
+    let output = recover(dir, how).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    output.stdout
 }
 
 /// Waits until the n-th server's raft log files contain a text. A recovery keeps only what is there,
@@ -134,8 +134,8 @@ async fn drilled(world: &World, last: &mut Agent, old_id: &str) -> String {
     let plan = recovered(&here, "--plan").await;
     println!("{plan}");
     assert_eq!(files(&here), before, "a plan changes nothing");
-    for said in ["term ", "index ", "n2 at", "n3 at", "will be lost", old_id] {
-        assert!(plan.contains(said), "{said}:\n{plan}");
+    for output in ["term ", "index ", "n2 at", "n3 at", "will be lost", old_id] {
+        assert!(plan.contains(output), "{output}:\n{plan}");
     }
     let done = recovered(&here, "--apply").await;
     let told = plan.lines().find(|line| line.contains("back up the"));
@@ -273,9 +273,9 @@ async fn recovery_waits_for_the_end_of_the_majority_and_goes_on_above_its_indexe
 #[tokio::test]
 async fn recovery_reports_missing_prerequisites() {
     let world = World::new();
-    let said = quorate(&["operator", "raft", "recover", "--apply"], None).await;
-    assert_eq!(said.code, Some(1));
-    assert!(said.stderr.contains("needs the digest"), "{said:?}");
+    let output = quorate(&["operator", "raft", "recover", "--apply"], None).await;
+    assert_eq!(output.code, Some(1));
+    assert!(output.stderr.contains("needs the digest"), "{output:?}");
     let nowhere = world.path("nowhere");
     let dir = format!("-data-dir={}", nowhere.display());
     for flags in [&[][..], &["-plan", "-apply"]] {
@@ -283,31 +283,31 @@ async fn recovery_reports_missing_prerequisites() {
             .into_iter()
             .chain(flags.iter().copied())
             .collect();
-        let said = quorate(&args, None).await;
-        assert_eq!(said.code, Some(1));
-        let names_both = said.stderr.contains("--plan") && said.stderr.contains("--apply");
-        assert!(names_both, "{said:?}");
+        let output = quorate(&args, None).await;
+        assert_eq!(output.code, Some(1));
+        let names_both = output.stderr.contains("--plan") && output.stderr.contains("--apply");
+        assert!(names_both, "{output:?}");
     }
     for how in ["--plan", "-apply"] {
-        let said = recover(&nowhere, how).await;
-        assert_eq!(said.code, Some(1));
-        assert!(said.stderr.contains("nowhere"), "{said:?}");
+        let output = recover(&nowhere, how).await;
+        assert_eq!(output.code, Some(1));
+        assert!(output.stderr.contains("nowhere"), "{output:?}");
         assert!(!nowhere.exists(), "made by {how}");
     }
 
     let mut lonely = world.agent(1, &["-server", "-bootstrap"]);
     lonely.led().await;
     lonely.kill().await;
-    let said = recover(&data(&world, 1), "--apply").await;
-    assert_eq!(said.code, Some(1));
-    assert!(said.stderr.contains("only voter already"), "{said:?}");
+    let output = recover(&data(&world, 1), "--apply").await;
+    assert_eq!(output.code, Some(1));
+    assert!(output.stderr.contains("only voter already"), "{output:?}");
 
     let mut blank = world.agent(2, &["-server", "-bootstrap-expect=3"]);
     blank.logged("waiting-for-servers").await;
     blank.kill().await;
-    let said = recover(&data(&world, 2), "--plan").await;
-    assert_eq!(said.code, Some(1));
-    assert!(said.stderr.contains("in no cluster"), "{said:?}");
+    let output = recover(&data(&world, 2), "--plan").await;
+    assert_eq!(output.code, Some(1));
+    assert!(output.stderr.contains("in no cluster"), "{output:?}");
 }
 
 #[tokio::test]

@@ -155,11 +155,11 @@ async fn invalid_peers_json_fails_start_without_changes() {
         ),
     ];
     let file = raft_file(&world, 1, "peers.json");
-    for (text, said) in rows {
+    for (text, output) in rows {
         std::fs::write(&file, text).unwrap();
         server.restart();
         assert_eq!(server.ended().await, Some(1));
-        server.logged(said).await;
+        server.logged(output).await;
         assert!(file.exists());
     }
     std::fs::remove_file(&file).unwrap();

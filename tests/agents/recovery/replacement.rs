@@ -156,17 +156,17 @@ pub(crate) async fn three_are_stopped(span: Duration) {
         assert!(line.contains(&world.addr(n).to_string()), "{line}");
     }
     eventually("the newcomer says so when it is asked why", || async {
-        let said = newcomer.get_json("/v1/agent/why").await;
-        (said["Code"] == "waiting-unknown-peers").then_some(())
+        let output = newcomer.get_json("/v1/agent/why").await;
+        (output["Code"] == "waiting-unknown-peers").then_some(())
     })
     .await;
     throughout(span, || async {
         cluster.never_left_by(&newcomer).await;
-        let said = newcomer.get_json("/v1/agent/why").await;
-        assert_eq!(said["Code"], "waiting-unknown-peers", "{said}");
+        let output = newcomer.get_json("/v1/agent/why").await;
+        assert_eq!(output["Code"], "waiting-unknown-peers", "{output}");
         for n in 1..=3 {
-            let line = said["Line"].as_str().unwrap();
-            assert!(line.contains(&world.addr(n).to_string()), "{said}");
+            let line = output["Line"].as_str().unwrap();
+            assert!(line.contains(&world.addr(n).to_string()), "{output}");
         }
     })
     .await;

@@ -238,13 +238,13 @@ async fn corrupt_file_error_names_file_and_remedy() {
         };
         for bytes in [&flipped, half] {
             fs::write(file, bytes).unwrap();
-            let said = refusal(&world).await;
-            assert!(said.contains(file.to_str().unwrap()), "{said}");
-            assert!(!said.contains("::"), "no name of a function: {said}");
+            let output = refusal(&world).await;
+            assert!(output.contains(file.to_str().unwrap()), "{output}");
+            assert!(!output.contains("::"), "no name of a function: {output}");
             let can_be_missed = ["generation.record", "cluster.record"];
             let can_be_missed = can_be_missed.iter().any(|name| file.ends_with(name));
             let advice = ["`quorate reset -data-dir=", "remove it"][usize::from(can_be_missed)];
-            assert!(said.contains(advice), "{said}");
+            assert!(output.contains(advice), "{output}");
         }
         fs::write(file, good).unwrap();
         let mut beside = file.clone().into_os_string();
@@ -258,9 +258,9 @@ async fn corrupt_file_error_names_file_and_remedy() {
     for (path, bytes) in &kept {
         fs::write(path, &bytes[..bytes.len() / 2]).unwrap();
     }
-    let said = refusal(&world).await;
+    let output = refusal(&world).await;
     for (path, bytes) in &kept {
-        assert!(said.contains(path.to_str().unwrap()), "{said}");
+        assert!(output.contains(path.to_str().unwrap()), "{output}");
         fs::write(path, bytes).unwrap();
     }
     // These records can be removed, and are created again.

@@ -26,7 +26,7 @@ impl Drill {
         let list: Vec<&str> = list.iter().map(String::as_str).collect();
         let clients: Vec<Agent> = (4..=8).map(|n| world.agent(n, &list)).collect();
         for client in &clients {
-            says(client, "Code", "ready").await;
+            until_reported(client, "Code", "ready").await;
             let registered = client.put("/v1/agent/service/register", r#"{"Name":"web"}"#);
             assert_eq!(registered.await.0, 200);
         }
@@ -65,11 +65,11 @@ impl Drill {
             self.world.wipe(n);
         }
         for client in &self.clients {
-            says(client, "Code", "no-servers").await;
+            until_reported(client, "Code", "no-servers").await;
         }
         for server in &mut self.servers {
             server.restart();
-            says(server, "Cause", "cluster-gone").await;
+            until_reported(server, "Cause", "cluster-gone").await;
         }
         let why = self.run("info -why", 2).await;
         assert!(
@@ -82,7 +82,7 @@ impl Drill {
 
     /// Checks that every client serves with its service.
     async fn ends_with_all_clients(self) {
-        says(&self.servers[0], "Code", "ready").await;
+        until_reported(&self.servers[0], "Code", "ready").await;
         let new = self.servers[0].cluster_id().await;
         assert_ne!(new, self.old);
         for client in &self.clients {
@@ -100,7 +100,7 @@ impl Drill {
 }
 
 /// Waits until a field of the agent's report has a value.
-async fn says(agent: &Agent, field: &str, value: &str) {
+async fn until_reported(agent: &Agent, field: &str, value: &str) {
     eventually(&format!("{} says {value}", agent.addr()), || async {
         let (_, body) = agent.try_get("/v1/agent/why").await?;
         let report: serde_json::Value = serde_json::from_str(&body).ok()?;
@@ -127,7 +127,7 @@ async fn lost_quorum() -> Drill {
     }
     for server in &mut drill.servers[1..] {
         server.restart();
-        says(server, "Code", "joining").await;
+        until_reported(server, "Code", "joining").await;
     }
     drill
 }
@@ -181,7 +181,7 @@ async fn clients_wait_until_an_interrupted_restore_is_repeated() {
     drill.lose_all().await;
     drill.world.hold_clients(1, &drill.old).await;
     for server in &drill.servers {
-        says(server, "Code", "ready").await;
+        until_reported(server, "Code", "ready").await;
     }
     stays(&drill.clients[0], &drill.old).await;
     drill.run("snapshot restore backup.snap", 0).await;
@@ -208,10 +208,10 @@ async fn server_that_has_left_does_not_report_its_cluster_as_lost() {
     let plan = quorate(&["operator", "raft", "recover", &dir, "--plan"], None).await;
     assert!(plan.stdout.contains("has left its cluster"), "{plan:?}");
     let left = world.agent(3, &["-server"]);
-    says(&left, "Cause", "server-left").await;
+    until_reported(&left, "Cause", "server-left").await;
     let join = format!("/v1/agent/join/{}", world.addr(1));
     assert_eq!(left.put(&join, "").await.0, 200);
-    says(&left, "Code", "ready").await;
+    until_reported(&left, "Code", "ready").await;
 }
 
 #[tokio::test]
@@ -229,7 +229,7 @@ async fn replacement_is_acknowledged_once_it_outlasts_the_server() {
 /// Names the cluster of server 2 as the successor of that of client 3, and makes the two agents meet.
 async fn invite(world: &World, server: &Agent, client: &Agent) -> String {
     for agent in [server, client] {
-        says(agent, "Code", "ready").await;
+        until_reported(agent, "Code", "ready").await;
     }
     let old = client.cluster_id().await;
     let refused = world.run_recover(3, "").await;

@@ -105,7 +105,7 @@ async fn expired_certificate_warns_until_it_is_renewed() {
     assert!(validated.stderr.contains(&line), "{validated:?}");
 
     let agent = world.agent(1, &["-server", "-bootstrap", &flag(&file)]);
-    says(&agent, "ready").await;
+    until_reported(&agent, "ready").await;
     let warns = || async { why(&agent).await.to_string().contains(&line) };
     eventually("it warns", || async { warns().await.then_some(()) }).await;
     assert_eq!(agent.stat("tls", "certificate_expires_in").await, "0");

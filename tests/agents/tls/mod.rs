@@ -127,10 +127,10 @@ async fn why(agent: &Agent) -> Value {
     agent.get_json("/v1/agent/why").await
 }
 
-async fn says(agent: &Agent, code: &str) -> String {
+async fn until_reported(agent: &Agent, code: &str) -> String {
     eventually(&format!("{} says {code}", agent.addr()), || async {
-        let said = why(agent).await;
-        (said["Code"] == code).then(|| said["Line"].as_str().unwrap().to_owned())
+        let output = why(agent).await;
+        (output["Code"] == code).then(|| output["Line"].as_str().unwrap().to_owned())
     })
     .await
 }

@@ -12,7 +12,7 @@ async fn cluster_forms_with_mutual_tls() {
     let client = world.agent(4, &[&flag(&file), &list[0], &list[1], &list[2]]);
     for agent in servers.iter().chain([&client]) {
         agent.write(&format!("by/{}", agent.addr()), "1").await;
-        says(agent, "ready").await;
+        until_reported(agent, "ready").await;
         assert!(
             !agent.log_text().contains("tls-mismatch"),
             "{}",
@@ -29,7 +29,7 @@ async fn cluster_forms_with_mutual_tls() {
 
 async fn is_told(stranger: &Agent, servers: &[Agent], here: &str, there: &str) {
     stranger.sees(4).await;
-    let line = says(stranger, "tls-mismatch").await;
+    let line = until_reported(stranger, "tls-mismatch").await;
     assert!(line.contains(here) && !line.contains('\n'), "{line}");
     assert!(stranger.logged(here).await.contains("tls-mismatch"));
     let line = eventually(&format!("a server says: {there}"), || async {
@@ -67,7 +67,7 @@ async fn invalid_certificates_are_reported_on_both_sides() {
     let (pki, foreign) = (Pki::new(&world, "pki"), Pki::new(&world, "foreign"));
     let servers = three(&world, &pki);
     for server in &servers {
-        says(server, "ready").await;
+        until_reported(server, "ready").await;
     }
     let leader = servers[0].led().await;
     let term = servers[0].stat("raft", "term").await;
@@ -106,7 +106,7 @@ async fn no_bootstrap_with_client_certificate() {
     };
     let servers = [start(1, "server"), start(2, "server"), start(3, "client")];
     for server in &servers {
-        says(server, "tls-mismatch").await;
+        until_reported(server, "tls-mismatch").await;
         assert_eq!(server.leader().await, "");
     }
     let line = servers[2].logged("a server must present").await;
@@ -116,7 +116,7 @@ async fn no_bootstrap_with_client_certificate() {
     servers[2].signal("HUP").await;
     for server in &servers {
         server.write(&format!("by/{}", server.addr()), "1").await;
-        says(server, "ready").await;
+        until_reported(server, "ready").await;
     }
 }
 
@@ -125,7 +125,7 @@ async fn connection_that_closes_during_the_handshake_is_no_mismatch() {
     let world = World::new();
     let pki = Pki::new(&world, "pki");
     let mut servers = three(&world, &pki);
-    says(&servers[0], "ready").await;
+    until_reported(&servers[0], "ready").await;
     crate::support::all_vote(&servers.iter().collect::<Vec<_>>()).await;
     let mut closers = tokio::task::JoinSet::new();
     for server in &mut servers[1..] {
@@ -136,7 +136,7 @@ async fn connection_that_closes_during_the_handshake_is_no_mismatch() {
             .unwrap();
         closers.spawn(async move { while port.accept().await.is_ok() {} });
     }
-    says(&servers[0], "quorum-lost").await;
+    until_reported(&servers[0], "quorum-lost").await;
     let log = servers[0].log_text();
     assert!(!log.contains("tls-mismatch"), "{log}");
 }

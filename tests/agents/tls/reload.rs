@@ -24,7 +24,7 @@ impl Running {
         let list = world.list([1, 2, 3]);
         let client = world.agent(4, &[&flag(&file(4)), &list[0], &list[1], &list[2]]);
         for agent in servers.iter().chain([&client]) {
-            says(agent, "ready").await;
+            until_reported(agent, "ready").await;
         }
         Self {
             world,
@@ -84,7 +84,7 @@ async fn tls_is_enabled_by_reloads_without_failed_writes() {
     let late = cluster
         .world
         .agent(5, &[&flag(&late), &cluster.world.list([1])[0]]);
-    says(&late, "ready").await;
+    until_reported(&late, "ready").await;
 }
 
 #[tokio::test]
@@ -128,10 +128,10 @@ async fn ca_rotates_by_reload_without_failed_writes_and_bad_file_is_ignored() {
     cluster.are_ready().await;
     let listed = &world.list([1])[0];
     let late = new.mutual(world, "late.hcl", "client");
-    says(&world.agent(5, &[&flag(&late), listed]), "ready").await;
+    until_reported(&world.agent(5, &[&flag(&late), listed]), "ready").await;
     let stale = old.mutual(world, "stale.hcl", "client");
     let stale = world.agent(6, &[&flag(&stale), listed]);
-    let line = says(&stale, "tls-mismatch").await;
+    let line = until_reported(&stale, "tls-mismatch").await;
     assert!(line.contains("not signed by a CA"), "{line}");
 }
 
@@ -169,8 +169,8 @@ async fn open_plaintext_connection_ends_once_a_reload_requires_tls() {
     let files = ["n1.hcl", "n2.hcl"].map(|name| flag(&world.write(name, "")));
     let server = world.agent(1, &["-server", "-bootstrap", &files[0]]);
     let client = world.agent(2, &[&world.list([1])[0], &files[1]]);
-    says(&client, "ready").await;
+    until_reported(&client, "ready").await;
     pki.mutual(&world, "n1.hcl", "server");
     reload(&server).await;
-    says(&client, "tls-mismatch").await;
+    until_reported(&client, "tls-mismatch").await;
 }

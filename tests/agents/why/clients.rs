@@ -11,8 +11,8 @@ async fn isolated_clients_report_unreachable_or_no_sources() {
     let lonely = world.agent(1, &[&world.list([9])[0]]);
     let untold = world.agent(2, &[]);
     let fault = listening(&[&lonely, &untold]).await;
-    let said = all_say(fault, "peers-unreachable", &[&lonely]).await;
-    assert_eq!(listed(&said[0], "Missing"), [world.addr(9).to_string()]);
+    let output = all_say(fault, "peers-unreachable", &[&lonely]).await;
+    assert_eq!(listed(&output[0], "Missing"), [world.addr(9).to_string()]);
     all_say(fault, "no-sources", &[&untold]).await;
 }
 
@@ -28,8 +28,8 @@ async fn clients_report_datacenter_name_and_server_problems() {
     let pair = [4, 5].map(|n| world.agent(n, &[&list[0], &list[1]]));
     let fault = listening(&[&elsewhere, &namesake, &pair[0], &pair[1]]).await;
     all_say(fault, "wrong-datacenter", &[&elsewhere]).await;
-    let said = all_say(fault, "name-conflict", &[&namesake]).await;
-    let line = said[0]["Line"].as_str().unwrap();
+    let output = all_say(fault, "name-conflict", &[&namesake]).await;
+    let line = output[0]["Line"].as_str().unwrap();
     assert!(line.contains(&world.addr(1).to_string()), "{line}");
     all_say(fault, "no-servers", &[&pair[0], &pair[1]]).await;
     // The server is not affected by the client.
@@ -44,8 +44,8 @@ async fn client_names_silent_server() {
     gate.set(Door::Refusing);
     let client = world.agent(2, &[&world.list([1])[0]]);
     let fault = listening(&[&client]).await;
-    let said = all_say(fault, "servers-silent", &[&client]).await;
-    assert_eq!(listed(&said[0], "Missing"), ["n1"]);
+    let output = all_say(fault, "servers-silent", &[&client]).await;
+    assert_eq!(listed(&output[0], "Missing"), ["n1"]);
     gate.set(Door::Open);
     ready(&client).await;
 }
@@ -63,8 +63,8 @@ async fn clients_whose_server_died_name_it_with_its_address() {
     server.kill().await;
     let fault = Instant::now();
     let dead = format!("known servers: n1 ({}:8300, failed)", world.addr(1));
-    for said in all_miss(fault, "no-servers", Some(&["n1"]), &[&pair[0], &pair[1]]).await {
-        let line = said["Line"].as_str().unwrap();
+    for output in all_miss(fault, "no-servers", Some(&["n1"]), &[&pair[0], &pair[1]]).await {
+        let line = output["Line"].as_str().unwrap();
         assert!(line.ends_with(&dead), "{line}");
     }
 }

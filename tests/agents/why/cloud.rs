@@ -22,10 +22,10 @@ async fn three(code: &str, fault: Option<Fault>) -> Vec<Value> {
     let three = [1, 2, 3].map(|n| server(&world, n, &[], &[&source]));
     let [first, second, third] = &three;
     let begin = listening(&[first, second, third]).await;
-    let said = all_say(begin, code, &[first, second, third]).await;
-    for said in &said {
-        assert!(!said.to_string().contains("never-shown"), "{said}");
-        println!("{}", said["Sources"][0]["Error"]);
+    let output = all_say(begin, code, &[first, second, third]).await;
+    for output in &output {
+        assert!(!output.to_string().contains("never-shown"), "{output}");
+        println!("{}", output["Sources"][0]["Error"]);
     }
     let instance = |n| Instance::running(&format!("i-{n}"), world.addr(n)).tag("role", "server");
     cloud.set_instances((1..=3).map(instance).collect());
@@ -33,7 +33,7 @@ async fn three(code: &str, fault: Option<Fault>) -> Vec<Value> {
     for server in &three {
         ready(server).await;
     }
-    said
+    output
 }
 
 const fn error(status: u16, code: &'static str) -> Fault {
@@ -46,14 +46,14 @@ const fn error(status: u16, code: &'static str) -> Fault {
 
 #[tokio::test]
 async fn empty_cloud_result_names_source() {
-    let said = three("discovery-empty", None).await;
-    assert!(listed(&said[0], "Missing")[0].starts_with("provider=aws"));
+    let output = three("discovery-empty", None).await;
+    assert!(listed(&output[0], "Missing")[0].starts_with("provider=aws"));
 }
 
 #[tokio::test]
 async fn rejected_credentials_show_vendor_code() {
-    for said in three("credentials", Some(error(403, "AuthFailure"))).await {
-        let error = said["Sources"][0]["Error"].as_str().unwrap();
+    for output in three("credentials", Some(error(403, "AuthFailure"))).await {
+        let error = output["Sources"][0]["Error"].as_str().unwrap();
         assert!(error.contains("AuthFailure"), "{error}");
     }
 }

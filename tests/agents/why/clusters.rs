@@ -34,8 +34,8 @@ async fn agents_of_another_cluster_name_both_clusters() {
         } else {
             world.agent(n, &list)
         };
-        for said in all_say(fault, "cluster-conflict", &[&strayed]).await {
-            let line = said["Line"].as_str().unwrap();
+        for output in all_say(fault, "cluster-conflict", &[&strayed]).await {
+            let line = output["Line"].as_str().unwrap();
             assert!(line.contains(&former) && line.contains(&current), "{line}");
         }
         strayed.kill().await;
@@ -57,8 +57,8 @@ async fn agents_between_two_clusters_name_both_and_join_neither() {
     let blank = server(&world, 3, &[1, 2], &[]);
     let client = world.agent(7, &[&list[0], &list[1]]);
     let fault = listening(&[&blank, &client]).await;
-    for said in all_say(fault, "ambiguous-cluster", &[&blank, &client]).await {
-        let line = said["Line"].as_str().unwrap();
+    for output in all_say(fault, "ambiguous-cluster", &[&blank, &client]).await {
+        let line = output["Line"].as_str().unwrap();
         assert!(ids.iter().all(|id| line.contains(id)), "{line}");
     }
     assert_eq!(probes(&two[0]).await, [200, 200, 200]);

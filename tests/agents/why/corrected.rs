@@ -89,8 +89,8 @@ async fn fixing_one_bootstrap_expect_completes_bootstrap() {
     let world = World::new();
     let [first, second, mut third] = three(&world, [3, 3, 5], [RIGHT; 3]);
     let fault = listening(&[&first, &second, &third]).await;
-    for said in all_say(fault, "expect-mismatch", &[&first, &second]).await {
-        let line = said["Line"].as_str().unwrap();
+    for output in all_say(fault, "expect-mismatch", &[&first, &second]).await {
+        let line = output["Line"].as_str().unwrap();
         assert!(line.contains("n3 has bootstrap_expect = 5"), "{line}");
     }
     config(&world, 3, 3, RIGHT);

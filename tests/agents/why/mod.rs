@@ -56,26 +56,26 @@ async fn all_miss(
     missing: Option<&[&str]>,
     agents: &[&Agent],
 ) -> Vec<Value> {
-    let mut said = Vec::new();
+    let mut output = Vec::new();
     for agent in agents {
         let what = format!("{} says {code}, {missing:?}", agent.addr());
         let found = eventually(&what, || async {
-            let said = why(agent).await;
-            let is_it = said["Code"] == code
-                && missing.is_none_or(|missing| listed(&said, "Missing") == missing);
-            is_it.then_some(said)
+            let output = why(agent).await;
+            let is_it = output["Code"] == code
+                && missing.is_none_or(|missing| listed(&output, "Missing") == missing);
+            is_it.then_some(output)
         });
         let found = found.await;
         let line = found["Line"].as_str().unwrap();
         let took = fault.elapsed();
         println!("{code} on {} after {took:.1?}: {line}", agent.addr());
-        said.push(found);
+        output.push(found);
     }
     let took = fault.elapsed();
     if code != SLOW {
         assert_time(took, BOUND);
     }
-    said
+    output
 }
 
 /// The status codes of the three probes: live, ready, formed.
@@ -96,8 +96,8 @@ fn server(world: &World, n: u8, listed: &[u8], more: &[&str]) -> Agent {
     world.agent(n, &flags)
 }
 
-fn listed(said: &Value, key: &str) -> Vec<String> {
-    let list = said[key].as_array().unwrap();
+fn listed(output: &Value, key: &str) -> Vec<String> {
+    let list = output[key].as_array().unwrap();
     list.iter()
         .map(|text| text.as_str().unwrap().to_owned())
         .collect()
@@ -110,10 +110,10 @@ async fn too_few_servers_report_missing_count_until_ready() {
     let client = world.agent(7, &[&world.list([1])[0]]);
     let [first, second] = &two;
     let fault = listening(&[first, second, &client]).await;
-    let said = all_say(fault, "waiting-for-servers", &[first, second, &client]).await;
-    let line = said[0]["Line"].as_str().unwrap().to_owned();
+    let output = all_say(fault, "waiting-for-servers", &[first, second, &client]).await;
+    let line = output[0]["Line"].as_str().unwrap().to_owned();
     assert!(line.starts_with("2 of 3 servers are here: "), "{line}");
-    assert_eq!(listed(&said[0], "Missing"), ["1 more server"]);
+    assert_eq!(listed(&output[0], "Missing"), ["1 more server"]);
     for agent in [first, second, &client] {
         assert_eq!(probes(agent).await, [200, 503, 503]);
         let (_, body) = agent.get("/v1/status/ready").await;
@@ -154,8 +154,8 @@ async fn isolated_servers_report_only_self() {
     let three = [1, 2, 3].map(|n| server(&world, n, &[n], &[]));
     let [first, second, third] = &three;
     let fault = listening(&[first, second, third]).await;
-    for said in all_say(fault, "only-self", &[first, second, third]).await {
-        assert_eq!(said["Sources"][0]["Code"], "only-self");
+    for output in all_say(fault, "only-self", &[first, second, third]).await {
+        assert_eq!(output["Sources"][0]["Code"], "only-self");
     }
     // There was no error: the agent only found itself.
     first.logged("reason=only-self").await;
@@ -180,8 +180,8 @@ async fn key_mismatch_names_other_server() {
         .await;
     }
     eventually("n3 says what to do", || async {
-        let said = why(third).await;
-        let line = said["Line"].as_str()?;
+        let output = why(third).await;
+        let line = output["Line"].as_str()?;
         line.contains("set the same `encrypt`").then_some(())
     })
     .await;
@@ -200,9 +200,9 @@ async fn expect_mismatch_names_each_value() {
     three.push(world.agent(3, &flags));
     let all: Vec<&Agent> = three.iter().collect();
     let fault = listening(&all).await;
-    let said = all_say(fault, "expect-mismatch", &all).await;
+    let output = all_say(fault, "expect-mismatch", &all).await;
     assert_eq!(
-        said[0]["Line"],
+        output[0]["Line"],
         "this server has bootstrap_expect = 3, n3 has bootstrap_expect = 5"
     );
 }
@@ -226,8 +226,8 @@ async fn silent_server_port_is_reported_on_both_sides() {
     let code = "waiting-unknown-peers";
     all_miss(fault, code, Some(&["n3"]), &[&first, &second]).await;
     let code = "server-port-unreached";
-    let said = all_miss(fault, code, Some(&["n3"]), &[&third]).await;
-    assert!(said[0]["Line"].as_str().unwrap().ends_with("n1, n2"));
+    let output = all_miss(fault, code, Some(&["n3"]), &[&third]).await;
+    assert!(output[0]["Line"].as_str().unwrap().ends_with("n1, n2"));
     let cured = Instant::now();
     gate.set(Door::Open);
     for agent in [&first, &second, &third] {
@@ -247,8 +247,8 @@ async fn duplicate_node_id_stops_server_and_is_reported() {
     }
     let fault = Instant::now();
     let mut second = server(&world, 2, &[1, 2, 3], &[id]);
-    for said in all_say(fault, "node-id-conflict", &[&first, &holder]).await {
-        let line = said["Line"].as_str().unwrap();
+    for output in all_say(fault, "node-id-conflict", &[&first, &holder]).await {
+        let line = output["Line"].as_str().unwrap();
         assert!(line.contains("0000000000aa"), "{line}");
         assert!(line.contains(&world.addr(2).to_string()), "{line}");
     }
@@ -283,12 +283,12 @@ async fn source_that_does_not_resolve_is_named_with_its_error_and_next_attempt()
     let three = [1, 2, 3].map(|n| server(&world, n, &[], &[source]));
     let [first, second, third] = &three;
     let fault = listening(&[first, second, third]).await;
-    for said in all_say(fault, "discovery-failed", &[first, second, third]).await {
-        let source = &said["Sources"][0];
+    for output in all_say(fault, "discovery-failed", &[first, second, third]).await {
+        let source = &output["Sources"][0];
         assert_eq!(source["Source"], "no-such-host.invalid");
-        assert!(!source["Error"].as_str().unwrap().is_empty(), "{said}");
+        assert!(!source["Error"].as_str().unwrap().is_empty(), "{output}");
         let next = source["NextAttemptSeconds"].as_f64();
-        assert!(next.is_some() || source["Doing"] != "waiting", "{said}");
+        assert!(next.is_some() || source["Doing"] != "waiting", "{output}");
     }
 }
 

@@ -18,8 +18,8 @@ async fn survivor_names_dead_majority_and_stays_live() {
         server.kill().await;
     }
     let fault = Instant::now();
-    let said = all_say(fault, "quorum-lost", &[&three[2], &client]).await;
-    assert_eq!(listed(&said[0], "Missing"), ["n1", "n2"]);
+    let output = all_say(fault, "quorum-lost", &[&three[2], &client]).await;
+    assert_eq!(listed(&output[0], "Missing"), ["n1", "n2"]);
     assert_eq!(probes(&three[2]).await, [200, 503, 200]);
     let cured = Instant::now();
     three[0].restart();
@@ -50,8 +50,8 @@ async fn survivor_names_hung_majority_before_gossip_does() {
     }
     let (fault, code) = (Instant::now(), "quorum-lost");
     let missing = Some(&["n1", "n2"][..]);
-    let said = all_miss(fault, code, missing, &[&three[2], &client]).await;
-    let line = said[0]["Line"].as_str().unwrap();
+    let output = all_miss(fault, code, missing, &[&three[2], &client]).await;
+    let line = output[0]["Line"].as_str().unwrap();
     let told = "n1 (is alive, but its server port does not answer)";
     assert!(line.contains(told), "{line}");
     for server in &three[..2] {
@@ -77,8 +77,8 @@ async fn follower_of_leader_without_quorum_is_not_ready() {
     }
     let fault = Instant::now();
     let left = [leader, *follower, &client];
-    let said = all_say(fault, "quorum-lost", &left).await;
-    assert_eq!(listed(&said[1], "Missing").len(), 3);
+    let output = all_say(fault, "quorum-lost", &left).await;
+    assert_eq!(listed(&output[1], "Missing").len(), 3);
     for agent in left {
         assert_eq!(agent.get("/v1/status/ready").await.0, 503);
     }

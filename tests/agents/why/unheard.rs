@@ -28,8 +28,8 @@ async fn voter_with_closed_port_names_leader() {
     let third_leads = format!("{}:8300", third.addr());
     if third.led().await == third_leads {
         let http = Some(format!("{}:8500", third.addr()));
-        let said = quorate(&["operator", "raft", "transfer-leader"], http).await;
-        assert_eq!(said.code, Some(0), "{said:?}");
+        let output = quorate(&["operator", "raft", "transfer-leader"], http).await;
+        assert_eq!(output.code, Some(0), "{output:?}");
     }
     eventually("another leads", || async {
         let leader = third.leader().await;
@@ -44,8 +44,8 @@ async fn voter_with_closed_port_names_leader() {
         let fault = Instant::now();
         gate.set(door);
         let code = "server-port-unreached";
-        let said = all_miss(fault, code, Some(&["n3"]), &[&third]).await;
-        let line = said[0]["Line"].as_str().unwrap();
+        let output = all_miss(fault, code, Some(&["n3"]), &[&third]).await;
+        let line = output[0]["Line"].as_str().unwrap();
         assert!(line.contains(&format!("the leader {leader}")), "{line}");
         assert!(line.contains(&third_leads), "{line}");
         assert_eq!(probes(&third).await, [200, 503, 200]);
@@ -68,8 +68,13 @@ async fn new_server_with_closed_port_reports_it() {
     gate.set(Door::Refusing);
     let fault = listening(&[&second]).await;
     let code = "server-port-unreached";
-    let said = all_miss(fault, code, Some(&["n2"]), &[&second]).await;
-    assert!(said[0]["Line"].as_str().unwrap().contains("the leader n1"));
+    let output = all_miss(fault, code, Some(&["n2"]), &[&second]).await;
+    assert!(
+        output[0]["Line"]
+            .as_str()
+            .unwrap()
+            .contains("the leader n1")
+    );
     assert_eq!(why(&first).await["Code"], "ready");
     gate.set(Door::Open);
     ready(&second).await;
@@ -85,8 +90,8 @@ async fn leader_with_closed_port_hands_over() {
     let code = "server-port-unreached";
     let fault = Instant::now();
     gate.set(Door::Refusing);
-    let said = all_miss(fault, code, Some(&["n3"]), &[&first, &second, &client]).await;
-    let line = said[0]["Line"].as_str().unwrap();
+    let output = all_miss(fault, code, Some(&["n3"]), &[&first, &second, &client]).await;
+    let line = output[0]["Line"].as_str().unwrap();
     assert!(line.contains(&third_leads), "{line}");
     third.logged("handing leadership over").await;
     for agent in [&first, &second, &client] {
@@ -94,8 +99,9 @@ async fn leader_with_closed_port_hands_over() {
         agent.write(&format!("through/{}", agent.addr()), "1").await;
     }
     eventually("the old leader names the new one", || async {
-        let said = why(&third).await;
-        (said["Code"] == code && said["Line"].as_str()?.contains("have the leader")).then_some(())
+        let output = why(&third).await;
+        (output["Code"] == code && output["Line"].as_str()?.contains("have the leader"))
+            .then_some(())
     })
     .await;
     gate.set(Door::Open);

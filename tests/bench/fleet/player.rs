@@ -161,8 +161,8 @@ impl Shared {
     fn list(&self, from: &Announcement) -> Vec<u8> {
         let others = self.members.iter().filter(|it| it.node_id != from.node_id);
         let mut bytes = vec![KIND_LIST];
-        for says in std::iter::once(from).chain(others) {
-            let record = (says, 0_u32, 0_u16, ALIVE, None::<()>, 0_u32);
+        for info in std::iter::once(from).chain(others) {
+            let record = (info, 0_u32, 0_u16, ALIVE, None::<()>, 0_u32);
             postcard::to_io(&record, &mut bytes).unwrap();
         }
         bytes
@@ -219,14 +219,14 @@ async fn answer_streams(listener: TcpListener, shared: Arc<Shared>) {
 /// Plays one client on the server port. After a failure it turns to the next server.
 #[expect(clippy::infinite_loop, reason = "it ends with the player")]
 async fn probe_servers(n: usize, shared: Arc<Shared>) {
-    let (says, (_sender, cluster)) = (&shared.members[n], watch::channel(Some(shared.cluster)));
+    let (info, (_sender, cluster)) = (&shared.members[n], watch::channel(Some(shared.cluster)));
     let identity = Identity::new(
-        says.node_id,
-        says.name.clone(),
-        says.datacenter.clone(),
+        info.node_id,
+        info.name.clone(),
+        info.datacenter.clone(),
         cluster,
     );
-    let pool = rpc::testing::pool(identity.in_life(says.generation));
+    let pool = rpc::testing::pool(identity.in_life(info.generation));
     let (mut server, mut was_served) = (n, false);
     sleep(shared.interval().mul_f64(rand::random())).await;
     loop {
@@ -236,12 +236,12 @@ async fn probe_servers(n: usize, shared: Arc<Shared>) {
                 .await
                 .is_ok();
             if shared.has_warning.load(Ordering::Relaxed) {
-                let line = format!("{} {}", says.name, "word ".repeat(40));
+                let line = format!("{} {}", info.name, "word ".repeat(40));
                 let warning = ["acl-dns-denied", &line, &"word ".repeat(60)];
                 let report = report(
-                    says.node_id,
-                    says.name.as_str(),
-                    says.generation,
+                    info.node_id,
+                    info.name.as_str(),
+                    info.generation,
                     &[warning],
                 );
                 drop(Box::pin(pool.call(addr, report, Duration::from_secs(3))).await);

@@ -2,8 +2,8 @@
 //! broken, everything passes through unchanged.
 
 use quorate_autojoin::bootstrap::{
-    Answer, BootstrapState, Change, Contact, Decision, Draft, Expectation, Ledger, LedgerState,
-    Message, ProposalStatus, Says, Server, Step, Tally, View, Waiting,
+    Answer, Body, BootstrapState, Change, Contact, Decision, Draft, Expectation, Ledger,
+    LedgerState, Message, ProposalStatus, Server, Step, Tally, View, Waiting,
 };
 use quorate_base::types::MemberStatus;
 
@@ -39,7 +39,7 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
     for peer in view.peers.values_mut() {
         let is_alive = peer.status == MemberStatus::Alive;
         let is_in_attempt = matches!(
-            peer.last_said,
+            peer.last_state,
             Some(
                 BootstrapState::Proposing(_)
                     | BootstrapState::Promised(_)
@@ -54,12 +54,12 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
             Lie::SilenceIgnored if is_alive && peer.contact == Contact::Silent => {
                 // The peer still counts as a possible server, but no longer causes a wait.
                 peer.status = MemberStatus::Failed;
-                peer.last_said = None;
+                peer.last_state = None;
             }
             Lie::AttemptIgnored if is_in_attempt => peer.status = MemberStatus::Failed,
             Lie::BlankByHearsay if is_alive && peer.contact == Contact::Unasked => {
                 peer.contact = Contact::Answered;
-                peer.last_said = Some(BootstrapState::Blank);
+                peer.last_state = Some(BootstrapState::Blank);
             }
             _ => {}
         }
@@ -120,12 +120,12 @@ pub(super) fn answerer(lie: Lie, mut view: View, message: &Message) -> View {
 
 /// Alters the result of `answer`.
 pub(super) fn step(lie: Lie, view: &View, mut step: Step) -> Step {
-    match (lie, step.answer.says) {
-        (Lie::ProposerHoldsOn, Says::Noted) if is_founder(view) => step.write = None,
-        (Lie::RenounceForgotten, Says::Fate(ProposalStatus::Dead)) => step.write = None,
-        (Lie::AnyoneEnds, Says::Fate(ProposalStatus::Unbound)) => {
+    match (lie, step.answer.body) {
+        (Lie::ProposerHoldsOn, Body::Noted) if is_founder(view) => step.write = None,
+        (Lie::RenounceForgotten, Body::Fate(ProposalStatus::Dead)) => step.write = None,
+        (Lie::AnyoneEnds, Body::Fate(ProposalStatus::Unbound)) => {
             step.answer = Answer {
-                says: Says::Fate(ProposalStatus::Dead),
+                body: Body::Fate(ProposalStatus::Dead),
                 ..step.answer
             };
         }
@@ -153,7 +153,7 @@ pub(super) fn tally(lie: Lie, mut tally: Tally) -> Tally {
             tally.hear(&Answer {
                 from: member.raft_id,
                 standing: BootstrapState::Promised(cluster),
-                says: Says::Yes {
+                body: Body::Yes {
                     cluster,
                     electorate: 1,
                 },

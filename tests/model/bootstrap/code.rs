@@ -133,8 +133,8 @@ impl Code {
 
     /// Answers `AskAbout` (kind 0), `Prepare` (1) or `Over` (2) of a proposal.
     pub(super) fn answer(&mut self, key: AnswerKey) -> (Option<u16>, Answer) {
-        if let Some(said) = self.answered.get(&key) {
-            return *said;
+        if let Some(readiness) = self.answered.get(&key) {
+            return *readiness;
         }
         let (own, ledger, raft, kind, proposal) = key;
         let proposal = self.proposals.get(proposal).clone();
@@ -146,9 +146,9 @@ impl Code {
         let view = broken::answerer(self.setup.lie, self.plain(own, ledger, raft), &message);
         let step = broken::step(self.setup.lie, &view, answer(&view, &message));
         self.seen.insert(seen::answer(&message, &step));
-        let said = (step.write.map(|l| self.ledgers.of(&l)), step.answer);
-        self.answered.insert(key, said);
-        said
+        let readiness = (step.write.map(|l| self.ledgers.of(&l)), step.answer);
+        self.answered.insert(key, readiness);
+        readiness
     }
 
     pub(super) fn admit(&mut self, key: DoorKey) -> Door {
@@ -167,14 +167,14 @@ impl Code {
         door
     }
 
-    pub(super) fn hear(&mut self, tally: u16, said: &Answer) -> u16 {
-        if let Some(next) = self.heard.get(&(tally, *said)) {
+    pub(super) fn hear(&mut self, tally: u16, readiness: &Answer) -> u16 {
+        if let Some(next) = self.heard.get(&(tally, *readiness)) {
             return *next;
         }
         let mut next = self.tallies.get(tally).clone();
-        next.hear(said);
+        next.hear(readiness);
         let next = self.tallies.of(&next);
-        self.heard.insert((tally, *said), next);
+        self.heard.insert((tally, *readiness), next);
         next
     }
 
@@ -292,7 +292,7 @@ impl Code {
 }
 
 fn peer(server: Server, seen: Seen, expectation: Expectation) -> Option<Peer> {
-    let (status, contact, last_said) = match seen {
+    let (status, contact, last_state) = match seen {
         Seen::Address
         | Seen::Unlisted
         | Seen::Unresolved
@@ -305,8 +305,8 @@ fn peer(server: Server, seen: Seen, expectation: Expectation) -> Option<Peer> {
         }
         Seen::Unasked => (MemberStatus::Alive, Contact::Unasked, None),
         Seen::Silent => (MemberStatus::Alive, Contact::Silent, None),
-        Seen::Says(standing) => (MemberStatus::Alive, Contact::Answered, Some(standing)),
-        Seen::Down(said) => (MemberStatus::Failed, Contact::Silent, said),
+        Seen::Body(standing) => (MemberStatus::Alive, Contact::Answered, Some(standing)),
+        Seen::Down(readiness) => (MemberStatus::Failed, Contact::Silent, readiness),
     };
     Some(Peer {
         server,
@@ -314,6 +314,6 @@ fn peer(server: Server, seen: Seen, expectation: Expectation) -> Option<Peer> {
         announced: None,
         status,
         contact,
-        last_said,
+        last_state,
     })
 }

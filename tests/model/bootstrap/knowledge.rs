@@ -21,7 +21,7 @@ pub(super) struct ActsKey {
     raft: Raft,
     words: [Option<BootstrapState>; SERVERS],
     lost: u8,
-    said: [u8; SERVERS],
+    readiness: [u8; SERVERS],
 }
 
 /// A cache of the possible decisions.
@@ -48,11 +48,11 @@ impl Steps<'_> {
             raft,
             words: [None; SERVERS],
             lost: self.world.lost,
-            said: [0; SERVERS],
+            readiness: [0; SERVERS],
         };
         for other in (0..self.setup.places()).filter(|o| *o != own && !is_settled) {
             key.words[other] = self.word(other).map(|word| bare(word, place.is_some()));
-            key.said[other] = place.map_or(0, |place| self.said_bits(other, place));
+            key.readiness[other] = place.map_or(0, |place| self.said_bits(other, place));
         }
         if let Some(acts) = self.memo.get(&key) {
             return Rc::clone(acts);
@@ -115,31 +115,31 @@ impl Steps<'_> {
     /// The possible views of one server, including stale views such as its initial blank state.
     fn ways(&self, own: usize, other: usize, now: BootstrapState, is_bound: bool) -> Vec<Seen> {
         let is_lost = has(self.world.lost, other);
-        let down = |said| Seen::Down(Some(said));
+        let down = |readiness| Seen::Down(Some(readiness));
         if is_bound {
             // A server bound to a proposal only cares whether the peer knows of a cluster.
             return match now {
                 BootstrapState::Blank => vec![Seen::Not],
                 _ if is_lost => vec![down(now), Seen::Not],
-                _ => vec![Seen::Says(now), Seen::Not],
+                _ => vec![Seen::Body(now), Seen::Not],
             };
         }
-        let mut said = vec![now];
+        let mut readiness = vec![now];
         let was_seen_blank = !self.is_old(other)
             && !self.setup.has_heard
             && (has(self.setup.latecomers, other) || !has(self.setup.latecomers, own));
         if now != BootstrapState::Blank && was_seen_blank {
-            said.push(BootstrapState::Blank);
+            readiness.push(BootstrapState::Blank);
         }
         let mut ways: Vec<Seen> = Vec::new();
         if is_lost || self.setup.knowledge == Knowledge::Cut {
-            ways.extend(said.iter().copied().map(down));
+            ways.extend(readiness.iter().copied().map(down));
             ways.push(Seen::Down(None));
         }
         if is_lost {
             return ways;
         }
-        ways.extend(said.iter().copied().map(Seen::Says));
+        ways.extend(readiness.iter().copied().map(Seen::Body));
         if !self.setup.is_calm {
             ways.extend([Seen::Silent, Seen::Unasked]);
         }
@@ -204,7 +204,7 @@ impl Steps<'_> {
             sights[2][other] = match bare(now, true) {
                 BootstrapState::Blank => Seen::Silent,
                 _ if is_lost => Seen::Down(Some(now)),
-                word => Seen::Says(word),
+                word => Seen::Body(word),
             };
         }
         let mut sights = sights.to_vec();
@@ -221,11 +221,11 @@ impl Steps<'_> {
         };
         let members = self.members(place);
         for other in (0..SERVERS).filter(|o| *o != key.own && has(members, *o)) {
-            let said = said(key.said[other]);
+            let readiness = statuses(key.readiness[other]);
             all = all
                 .iter()
                 .flat_map(|fates| {
-                    said.iter().map(move |fate| {
+                    readiness.iter().map(move |fate| {
                         let mut fates = *fates;
                         fates[other] = Some(*fate);
                         fates
@@ -238,7 +238,7 @@ impl Steps<'_> {
     }
 
     pub(super) fn may_have_said(&self, other: usize, place: usize, fate: ProposalStatus) -> bool {
-        said(self.said_bits(other, place)).contains(&Some(fate))
+        statuses(self.said_bits(other, place)).contains(&Some(fate))
     }
 
     fn said_bits(&self, other: usize, place: usize) -> u8 {
@@ -260,11 +260,11 @@ impl Steps<'_> {
 }
 
 /// A server's possible answers about a proposal: none, pending, and the fates in `bits`.
-fn said(bits: u8) -> Vec<Option<ProposalStatus>> {
-    let mut said = vec![None, Some(ProposalStatus::Pending)];
+fn statuses(bits: u8) -> Vec<Option<ProposalStatus>> {
+    let mut readiness = vec![None, Some(ProposalStatus::Pending)];
     let fates = FATES.iter().enumerate();
-    said.extend(fates.filter(|f| bits >> f.0 & 1 == 1).map(|f| Some(*f.1)));
-    said
+    readiness.extend(fates.filter(|f| bits >> f.0 & 1 == 1).map(|f| Some(*f.1)));
+    readiness
 }
 
 /// Normalizes a reported state to shrink the search. The proposal's id never matters, and to a

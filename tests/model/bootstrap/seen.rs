@@ -1,8 +1,8 @@
 //! Coverage labels for every outcome of the bootstrap rules.
 
 use quorate_autojoin::bootstrap::{
-    Aborted, Admission, BootstrapState, Change, Contact, Decision, Expectation, Message, No,
-    ProposalStatus, Says, Shut, Step, Verdict, View, Waiting,
+    Aborted, Admission, Body, BootstrapState, Change, Contact, Decision, Expectation, Message, No,
+    ProposalStatus, Shut, Step, Verdict, View, Waiting,
 };
 
 /// Every rule, reason and answer that must come up in some run. The answers `Malformed`, `Full`,
@@ -100,17 +100,17 @@ pub(super) fn decision(view: &View, decision: &Decision) -> &'static str {
 fn has_silent(view: &View) -> bool {
     view.alive().any(|peer| {
         peer.contact != Contact::Answered
-            || matches!(peer.last_said, None | Some(BootstrapState::Lost))
+            || matches!(peer.last_state, None | Some(BootstrapState::Lost))
     })
 }
 
 pub(super) fn answer(message: &Message, step: &Step) -> &'static str {
-    match step.answer.says {
-        Says::Noted if *message == Message::Ask => "noted",
-        Says::Noted if step.write.is_some() => "over: released",
-        Says::Noted => "over: noted",
-        Says::Yes { .. } => "yes",
-        Says::Fate(fate) => match fate {
+    match step.answer.body {
+        Body::Noted if *message == Message::Ask => "noted",
+        Body::Noted if step.write.is_some() => "over: released",
+        Body::Noted => "over: noted",
+        Body::Yes { .. } => "yes",
+        Body::Fate(fate) => match fate {
             ProposalStatus::Unbound => "fate: unbound",
             ProposalStatus::Pending => "fate: pending",
             ProposalStatus::Refused => "fate: refused",
@@ -118,7 +118,7 @@ pub(super) fn answer(message: &Message, step: &Step) -> &'static str {
             ProposalStatus::Committed => "fate: committed",
             ProposalStatus::Dead => "fate: dead",
         },
-        Says::No { why, .. } => match why {
+        Body::No { why, .. } => match why {
             No::Malformed => "no: malformed",
             No::Over => "no: over",
             No::Refused => "no: refused",

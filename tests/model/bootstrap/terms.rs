@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 use std::net::{Ipv4Addr, SocketAddr};
 
-use quorate_autojoin::bootstrap::{Answer, BootstrapState, ProposalStatus, Says, Server};
+use quorate_autojoin::bootstrap::{Answer, Body, BootstrapState, ProposalStatus, Server};
 use quorate_base::types::{NodeId, RaftId};
 
 /// The maximum number of servers in a run.
@@ -34,7 +34,7 @@ pub(super) enum Seen {
     /// Gossip sees it; it does not answer.
     Silent,
     /// It reports this bootstrap state.
-    Says(BootstrapState),
+    Body(BootstrapState),
     /// It is down or partitioned, with its last reported state, if any.
     Down(Option<BootstrapState>),
 }
@@ -138,8 +138,8 @@ pub(super) fn index(id: RaftId) -> usize {
 }
 
 /// Whether the answer accepts the proposal.
-pub(super) const fn is_yes(said: &Answer) -> bool {
-    matches!(said.says, Says::Yes { .. })
+pub(super) const fn is_yes(readiness: &Answer) -> bool {
+    matches!(readiness.body, Body::Yes { .. })
 }
 
 /// A fast hasher for small, trusted keys. Hashing dominates the search time.

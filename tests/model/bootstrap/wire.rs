@@ -1,6 +1,6 @@
 //! Steps that deliver messages: bootstrap requests, their responses, and raft messages.
 
-use quorate_autojoin::bootstrap::{Answer, BootstrapState, ProposalStatus, Says, SenderCluster};
+use quorate_autojoin::bootstrap::{Answer, Body, BootstrapState, ProposalStatus, SenderCluster};
 
 use super::steps::Steps;
 use super::terms::{Door, index, is_yes, raft_id};
@@ -44,8 +44,8 @@ impl Steps<'_> {
 
     pub(super) fn ask_fate(&mut self, own: usize, place: usize) -> (World, ProposalStatus) {
         let (mut next, answer) = self.ask(own, 0, place);
-        match answer.says {
-            Says::Fate(ProposalStatus::Dead)
+        match answer.body {
+            Body::Fate(ProposalStatus::Dead)
                 if matches!(
                     self.setup.lie,
                     Lie::RenounceForgotten | Lie::AnyoneEnds | Lie::MemberPromises
@@ -54,8 +54,8 @@ impl Steps<'_> {
                 next.denied[place] |= bit(own);
                 (next, ProposalStatus::Dead)
             }
-            Says::Fate(fate) => (next, fate),
-            says => panic!("an answer to another question: {says:?}"),
+            Body::Fate(fate) => (next, fate),
+            body => panic!("an answer to another question: {body:?}"),
         }
     }
 
@@ -63,17 +63,17 @@ impl Steps<'_> {
         let node = self.world.nodes[own];
         let proposal = self.world.begun[place] - 1;
         let key = (own, node.ledger, self.raft_fact(own), kind, proposal);
-        let (ledger, said) = self.code.answer(key);
+        let (ledger, readiness) = self.code.answer(key);
         let next = match ledger {
             Some(ledger) => self.write(self.world, own, ledger),
             None => self.world,
         };
-        (next, said)
+        (next, readiness)
     }
 
     fn prepare(&mut self, own: usize, place: usize, proposer: usize) {
-        let (mut next, said) = self.ask(own, 1, place);
-        if is_yes(&said) {
+        let (mut next, readiness) = self.ask(own, 1, place);
+        if is_yes(&readiness) {
             // A server that knew more of the starting one would know of its cluster, and decline.
             let last = self.setup.servers - 1;
             let awaits =
@@ -84,7 +84,7 @@ impl Steps<'_> {
             next.yes[place] |= bit(own);
             self.push_about(own, "promises", place, next);
         } else if let Some(tally) = self.world.nodes[proposer].tally.checked_sub(1) {
-            let tally = self.code.hear(tally, &said) + 1;
+            let tally = self.code.hear(tally, &readiness) + 1;
             next.nodes[proposer].tally = tally;
             self.push_about(own, "declines", place, next);
         }
@@ -97,16 +97,16 @@ impl Steps<'_> {
         let yes = self.world.yes[place];
         for from in (0..self.setup.places()).filter(|from| has(yes, *from)) {
             for electorate in self.electorates(from) {
-                let said = Answer {
+                let readiness = Answer {
                     from: raft_id(from),
                     standing: BootstrapState::Promised(cluster_of(place)),
-                    says: Says::Yes {
+                    body: Body::Yes {
                         cluster: cluster_of(place),
                         electorate,
                     },
                 };
                 let mut next = self.world;
-                next.nodes[own].tally = self.code.hear(tally, &said) + 1;
+                next.nodes[own].tally = self.code.hear(tally, &readiness) + 1;
                 self.push_about(from, "is heard to have promised", place, next);
             }
         }

@@ -59,25 +59,25 @@ async fn client_whose_large_writes_keep_failing_is_not_ready() {
         ]);
         Agent::start_through(net.through(n), Net::api(n), flags)
     });
-    let says = |text: &'static str| {
+    let until_reported = |text: &'static str| {
         let client = &client;
         eventually(text, move || async move {
             let (_, report) = client.try_get("/v1/agent/why").await?;
             report.contains(text).then_some(report)
         })
     };
-    says("\"Ready\":true").await;
+    until_reported("\"Ready\":true").await;
     net.drop_large(2);
     // Large enough for a connection of its own, so that the client's probes still pass.
     let value = "x".repeat(200_000);
     for _ in 0..2 {
         assert_eq!(client.try_put("/v1/kv/large", &value).await, Some(500));
     }
-    let report = says("writes keep timing out").await;
+    let report = until_reported("writes keep timing out").await;
     assert!(report.contains("MTU of n2 and n1"), "{report}");
     assert_eq!(client.get("/v1/status/ready").await.0, 503);
     net.reset(2);
-    says("\"Ready\":true").await;
+    until_reported("\"Ready\":true").await;
 }
 
 #[tokio::test]

@@ -25,8 +25,8 @@ async fn server_removed_during_partition_causes_no_election() {
     })
     .await;
     let http = format!("{}:8500", cluster.at(leader).addr());
-    let said = quorate(&["force-leave", &name], Some(http.clone())).await;
-    assert_eq!(said.code, Some(0), "{said:?}");
+    let output = quorate(&["force-leave", &name], Some(http.clone())).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
     eventually("it is no longer a voter", || async {
         (cluster.voters(leader).await == 4).then_some(())
     })
@@ -46,8 +46,8 @@ async fn server_removed_during_partition_causes_no_election() {
     cluster.net.cut(&[&[lost], &rest]);
     let address = format!("-address={}:8300", Net::addr(lost));
     let remove = ["operator", "raft", "remove-peer", &address];
-    let said = quorate(&remove, Some(http)).await;
-    assert_eq!(said.code, Some(0), "{said:?}");
+    let output = quorate(&remove, Some(http)).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
     assert_eq!(cluster.writers(&[lost], "removed").await, NOBODY);
     let begin = Instant::now();
     cluster.net.heal();

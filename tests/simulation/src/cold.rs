@@ -278,11 +278,11 @@ fn check_alone(computer: &Computer) {
     if alive(computer) > 1 {
         return;
     }
-    let says = computer.with(|node| {
+    let info = computer.with(|node| {
         let why = node.why();
         (why.is_ready(), why.is_formed)
     });
-    let (is_ready, is_formed) = says.unwrap_or_default();
+    let (is_ready, is_formed) = info.unwrap_or_default();
     for (is_so, what) in [
         (is_ready, "ready"),
         (is_formed, "formed"),

@@ -168,7 +168,7 @@ impl Computer {
 
     /// The cluster that its agent is in.
     pub fn cluster(&self) -> Option<ClusterId> {
-        self.with(|node| node.own().says.cluster)?
+        self.with(|node| node.own().info.cluster)?
     }
 
     /// Calls into the agent.

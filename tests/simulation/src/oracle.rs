@@ -168,15 +168,15 @@ impl Oracle {
     pub fn check_members(&mut self, computer: &Computer) {
         let name = computer.role.name.clone();
         let members = computer.with(|node| node.members()).unwrap_or_default();
-        let is_own = |says: &Announcement| says.gossip_addr.ip() == computer.ip;
-        let own = members.iter().find(|member| is_own(&member.says));
-        let own = own.and_then(|member| member.says.cluster);
+        let is_own = |info: &Announcement| info.gossip_addr.ip() == computer.ip;
+        let own = members.iter().find(|member| is_own(&member.info));
+        let own = own.and_then(|member| member.info.cluster);
         let strangers = members.iter().filter(|member| {
-            own.is_some() && member.says.cluster.is_some() && member.says.cluster != own
+            own.is_some() && member.info.cluster.is_some() && member.info.cluster != own
         });
         own.inspect(|_| Check::NoMemberOfAnotherCluster.count());
         for member in strangers {
-            let other = &member.says.name;
+            let other = &member.info.name;
             self.broken(format!("I5: {name} lists {other} of another cluster"));
         }
     }

@@ -303,14 +303,14 @@ impl Service {
     /// Runs the programs until the agent has ended. Returns `None` after SIGTERM.
     async fn run(&self, mut agent: Agent, process: &Process) -> Option<End> {
         let internals = Internals::of(&agent);
-        let says = internals.node("").own().says;
+        let info = internals.node("").own().info;
         let token = self.role.security.as_ref().map(|it| it.management_token());
         let running = Running {
             node: internals.node(&token.unwrap_or_default()),
             internals,
             started: story::now(),
-            id: says.node_id,
-            raft_id: says.server().map(|it| it.raft_id),
+            id: info.node_id,
+            raft_id: info.server().map(|it| it.raft_id),
             api: agent.api(),
         };
         let in_use = Arc::downgrade(&running.node);

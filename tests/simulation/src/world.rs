@@ -373,12 +373,12 @@ impl World {
                 // A dead server that autopilot removed is marked as left, and stays listed for a day.
                 let mut listed = members.iter().filter(|it| it.status != MemberStatus::Left);
                 let member = listed.find(|member| {
-                    let other = number(member.says.gossip_addr.ip());
+                    let other = number(member.info.gossip_addr.ip());
                     other.is_some_and(|other| side.contains(&other) != side.contains(&at))
                 })?;
                 Some(format!(
                     "{} still lists {}",
-                    computer.role.name, member.says.name
+                    computer.role.name, member.info.name
                 ))
             })
     }

@@ -67,7 +67,7 @@ async fn client_counts_once_its_services_work_and_its_console_says_why_not() {
         ],
     );
     waits_and_says(&web, "the check \"service:web\" is critical").await;
-    says(&web.agent, "ready", "").await;
+    until_reported(&web.agent, "ready", "").await;
     assert_eq!(web.agent.get("/v1/status/ready").await.0, 200);
     let without_token = web.agent.get("/v1/status/ready?services").await;
     assert_eq!(without_token, (503, "services-unavailable\n".to_owned()));

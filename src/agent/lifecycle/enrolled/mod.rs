@@ -173,8 +173,8 @@ impl CredentialRenewer {
     /// Asks whether the leader's CAs or rules have changed, whenever a server announces something new.
     async fn ask_for_changes(&mut self) -> Option<()> {
         let (gossip, members) = (&self.components.gossip, self.components.gossip.servers());
-        let said = alive_servers(&members).map(|(it, _)| &it.says);
-        let servers = said.map(|it| (it.node_id, it.generation, it.version));
+        let announced = alive_servers(&members).map(|(it, _)| &it.info);
+        let servers = announced.map(|it| (it.node_id, it.generation, it.version));
         let servers: Vec<_> = servers.collect();
         if servers != self.servers {
             self.servers = servers;
@@ -248,7 +248,7 @@ impl CredentialRenewer {
         );
         failure.is_refusal
             && alive_servers(&members)
-                .any(|(it, role)| failure.server == Some(role.rpc_addr) && it.says.cluster == own)
+                .any(|(it, role)| failure.server == Some(role.rpc_addr) && it.info.cluster == own)
     }
 
     /// Leaves gossip and starts again as a client that has to enrol, because the servers refuse both

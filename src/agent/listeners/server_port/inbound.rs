@@ -132,11 +132,11 @@ impl Connection for Inbound {
     }
 
     fn why(&self, caller: &ApiCaller) -> Response {
-        let mut said = self.port.components.why.said();
+        let mut readiness = self.port.components.why.readiness();
         if !self.port.server.local.guard().shows_details(caller) {
-            said = Readiness::plain(said.reason);
+            readiness = Readiness::plain(readiness.reason);
         }
-        Response::Why(said.into())
+        Response::Why(readiness.into())
     }
 
     fn predecessors(&self) -> Response {

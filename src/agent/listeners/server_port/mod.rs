@@ -118,7 +118,7 @@ impl ServerPort {
             (Request::Wan(WanRequest::Hello(_)), _) | (_, None) => Ok(()),
             (_, Some(wan)) => wan.table(|table| {
                 let mut servers = table.live_servers(&party.datacenter);
-                check(servers.find(|server| server.says.node_id == party.node_id))
+                check(servers.find(|server| server.info.node_id == party.node_id))
             }),
         }
     }
@@ -128,7 +128,7 @@ impl ServerPort {
         let party = &caller.remote.party;
         let is_later = |member: &Member| {
             member.status == MemberStatus::Alive
-                && (1..member.says.generation).contains(&party.generation)
+                && (1..member.info.generation).contains(&party.generation)
         };
         self.components
             .gossip
@@ -217,7 +217,7 @@ impl ServerPort {
     /// Whether the caller is a server in gossip, and has a server's certificate if those are used.
     fn is_server(&self, caller: &Caller) -> bool {
         let is_it = |member: &Member| {
-            member.says.node_id == caller.remote.party.node_id && member.says.server().is_some()
+            member.info.node_id == caller.remote.party.node_id && member.info.server().is_some()
         };
         caller.may_be_server && self.components.gossip.servers().iter().any(is_it)
     }
@@ -305,7 +305,7 @@ impl Dispatch for ServerPort {
         let members = self.components.gossip.servers();
         let peers = self.server.raft.status().peers;
         let in_gossip = alive_servers(&members)
-            .map(|(member, role)| (member.says.name.to_string(), role.rpc_addr.ip()));
+            .map(|(member, role)| (member.info.name.to_string(), role.rpc_addr.ip()));
         let in_raft = peers
             .iter()
             .map(|server| (server.peer.name.clone(), server.peer.rpc_addr.ip()));

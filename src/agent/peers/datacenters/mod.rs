@@ -225,7 +225,7 @@ impl Datacenters {
     fn live_neighbours(&self) -> Vec<Member> {
         let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
         other_servers(&members, own.node_id)
-            .filter(|server| server.says.cluster.is_some())
+            .filter(|server| server.info.cluster.is_some())
             .cloned()
             .collect()
     }
@@ -244,7 +244,7 @@ impl Datacenters {
         let members = self.inputs.gossip.servers();
         let neighbours = lock(&self.neighbours);
         let reaches = |member: &Member| {
-            let known = neighbours.asked.get(&member.says.node_id);
+            let known = neighbours.asked.get(&member.info.node_id);
             known
                 .and_then(Option::as_ref)
                 .is_some_and(|it| it.reaches.contains(name))
@@ -269,24 +269,24 @@ impl Datacenters {
         let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
         let neighbours = lock(&self.neighbours);
         let servers = members.iter().filter_map(|member| {
-            let lan = member.says.server()?.rpc_addr;
-            let addr = match neighbours.asked.get(&member.says.node_id) {
-                _ if member.says.node_id == own.node_id => self.addr,
+            let lan = member.info.server()?.rpc_addr;
+            let addr = match neighbours.asked.get(&member.info.node_id) {
+                _ if member.info.node_id == own.node_id => self.addr,
                 _ if member.status == MemberStatus::Left && !has_all => return None,
                 Some(Some(neighbour)) => neighbour.addr,
                 _ => has_all.then_some(lan)?,
             };
             let mut member = member.clone();
-            let says = Arc::make_mut(&mut member.says);
-            says.gossip_addr = addr;
-            if let Role::Server(role) = &mut says.role {
+            let info = Arc::make_mut(&mut member.info);
+            info.gossip_addr = addr;
+            if let Role::Server(role) = &mut info.role {
                 role.rpc_addr = addr;
             }
             Some(member)
         });
         let mut servers: Vec<Member> = servers.collect();
         // Live ones first, because the receiver keeps a limited number, and one for each address.
-        servers.sort_by_cached_key(|it| (it.status, it.says.name.clone()));
+        servers.sort_by_cached_key(|it| (it.status, it.info.name.clone()));
         servers
     }
 
@@ -314,10 +314,10 @@ impl Datacenters {
         let listed = self.listed().into_iter().filter(|it| it.name == name);
         let server = listed
             .flat_map(|it| it.servers)
-            .find(|it| it.says.name.as_str().eq_ignore_ascii_case(node));
+            .find(|it| it.info.name.as_str().eq_ignore_ascii_case(node));
         if let Some(server) = server {
             let to = Contact {
-                addr: server.says.gossip_addr,
+                addr: server.info.gossip_addr,
                 name: Some(name.clone()),
                 digest: 0,
                 invites: false,
@@ -407,20 +407,20 @@ impl Datacenters {
         }
         let (members, others) = (self.inputs.gossip.servers(), self.live_neighbours());
         let mut neighbours = lock(&self.neighbours);
-        let is_member = |id: &NodeId| members.iter().any(|it| it.says.node_id == *id);
+        let is_member = |id: &NodeId| members.iter().any(|it| it.info.node_id == *id);
         neighbours.asked.retain(|id, _| is_member(id));
         neighbours.turn = neighbours.turn.wrapping_add(1);
         let turn = neighbours.turn.checked_rem(others.len());
         let due = others.iter().enumerate().filter_map(|(at, member)| {
-            let asked = neighbours.asked.get(&member.says.node_id);
+            let asked = neighbours.asked.get(&member.info.node_id);
             let to = Contact {
-                addr: member.says.server()?.rpc_addr,
+                addr: member.info.server()?.rpc_addr,
                 name: Some(self.own.clone()),
                 digest: asked.and_then(Option::as_ref).map_or(0, |it| it.digest),
                 invites,
             };
             let is_due = asks_all || asked.is_none() || Some(at) == turn;
-            is_due.then_some((member.says.node_id, to))
+            is_due.then_some((member.info.node_id, to))
         });
         due.collect()
     }

@@ -51,10 +51,10 @@ impl Leftovers {
             machines.extend(instances.filter(may_hold_data).map(Instance::label));
         }
         let is_unlisted = |member: &&Member| {
-            let role = member.says.server();
+            let role = member.info.server();
             // The manifest of a lost cluster lists only its survivors.
             !manifest.is_lost()
-                && member.says.cluster == Some(manifest.cluster)
+                && member.info.cluster == Some(manifest.cluster)
                 && member.status == MemberStatus::Failed
                 && role.is_some_and(|role| listed.iter().all(|known| known.raft_id != role.raft_id))
         };
@@ -62,7 +62,7 @@ impl Leftovers {
         let unlisted = members.iter().filter(is_unlisted);
         Ok(Self {
             members: unlisted
-                .map(|member| member.says.name.to_string())
+                .map(|member| member.info.name.to_string())
                 .collect(),
             machines,
         })
@@ -106,8 +106,8 @@ pub(super) fn answering(
         .iter()
         .partition(|member| member.status == MemberStatus::Alive);
     for member in gone {
-        known.remove(&member.says.gossip_addr.ip());
+        known.remove(&member.info.gossip_addr.ip());
     }
-    known.extend(alive.iter().map(|member| member.says.gossip_addr.ip()));
+    known.extend(alive.iter().map(|member| member.info.gossip_addr.ip()));
     known
 }

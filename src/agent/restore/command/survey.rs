@@ -89,7 +89,7 @@ impl Command<'_> {
             Box::pin(self.ask_servers(cluster, &mut survey)).await;
         } else {
             let servers = components.gossip.servers();
-            let alive = alive_servers(&servers).map(|(server, _)| &server.says);
+            let alive = alive_servers(&servers).map(|(server, _)| &server.info);
             let running = alive.filter(|server| server.cluster.is_some());
             survey.facts.running = running.map(|server| server.name.to_string()).collect();
             survey.facts.strangers = components.heard_from_clients().await;
@@ -177,7 +177,7 @@ impl Components {
         let (status, members) = (raft.status(), self.gossip.servers());
         let in_raft = status.peers.iter().map(|server| server.peer.rpc_addr);
         let mut addresses: BTreeSet<_> = in_raft.collect();
-        let in_gossip = members.iter().filter_map(|member| member.says.server());
+        let in_gossip = members.iter().filter_map(|member| member.info.server());
         addresses.extend(in_gossip.map(|role| role.rpc_addr));
         let lineages = met(self).into_keys().map(|addr| self.gossip.lineage(addr));
         let lineages = join_all(lineages.collect::<Vec<_>>()).await;

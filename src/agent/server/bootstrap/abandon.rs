@@ -45,7 +45,7 @@ impl BootstrapDriver {
     /// If `decision` is `Decision::Ask`, this server is about to query the other servers and has no
     /// new verdict yet. The proposal then counts as stuck if the last published status said so.
     fn check_blocked(&self, ledger: &Ledger, decision: &Decision) -> Result<(), NodeError> {
-        let status = self.said();
+        let status = self.readiness();
         let why: &str = match (ledger.seat(), decision) {
             (LedgerState::Member(cluster), _) => {
                 &format!("cluster {cluster} exists, and this server is a member of it")

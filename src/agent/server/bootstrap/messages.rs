@@ -67,12 +67,12 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Readiness {
     let with = |status: MemberStatus| {
         let servers = members
             .iter()
-            .filter(|member| member.says.server().is_some());
+            .filter(|member| member.info.server().is_some());
         servers
-            .filter(move |member| member.says.cluster == Some(cluster) && member.status == status)
+            .filter(move |member| member.info.cluster == Some(cluster) && member.status == status)
     };
     let failed = with(MemberStatus::Failed);
-    let missing: Vec<String> = failed.map(|member| member.says.name.to_string()).collect();
+    let missing: Vec<String> = failed.map(|member| member.info.name.to_string()).collect();
     let is_only_on_disk = missing.is_empty() && with(MemberStatus::Alive).next().is_none();
     let mut line = format!("cluster {cluster} exists; waiting to be added to it");
     if is_only_on_disk {

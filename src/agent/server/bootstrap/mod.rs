@@ -23,7 +23,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use quorate_autojoin::bootstrap::machines::Claims;
 use quorate_autojoin::bootstrap::{
-    self, Answer, Change, Decision, Ledger, LedgerState, Message, Proposal, Question, Says,
+    self, Answer, Body, Change, Decision, Ledger, LedgerState, Message, Proposal, Question,
 };
 use quorate_autojoin::peers::{self, Probe};
 use quorate_autojoin::why::{self, Readiness};
@@ -63,7 +63,7 @@ pub(crate) struct BootstrapDriver {
     claims: std::sync::Mutex<Claims>,
     /// Whether the first round of join attempts has finished or timed out.
     sources_tried: watch::Sender<bool>,
-    said: watch::Sender<Readiness>,
+    readiness: watch::Sender<Readiness>,
     /// Publishes how many servers the bootstrap needs and which are present. The value is `None`
     /// once a cluster exists.
     progress: watch::Sender<Option<why::BootstrapProgress>>,
@@ -84,20 +84,20 @@ impl BootstrapDriver {
             fates: std::sync::Mutex::default(),
             claims: std::sync::Mutex::default(),
             sources_tried: watch::Sender::new(false),
-            said: watch::Sender::new(Readiness::plain(Reason::Starting)),
+            readiness: watch::Sender::new(Readiness::plain(Reason::Starting)),
             progress: watch::Sender::new(None),
             changed: Notify::new(),
         }
     }
 
     /// The current status message of the bootstrap.
-    pub(crate) fn said(&self) -> Readiness {
-        self.said.borrow().clone()
+    pub(crate) fn readiness(&self) -> Readiness {
+        self.readiness.borrow().clone()
     }
 
     /// Subscribes to the status message of the bootstrap.
     pub(crate) fn watch(&self) -> watch::Receiver<Readiness> {
-        self.said.subscribe()
+        self.readiness.subscribe()
     }
 
     /// Subscribes to the bootstrap's progress: how many servers it needs and which are present. The
@@ -125,7 +125,7 @@ impl BootstrapDriver {
         let ledger_store = Arc::clone(&self.ledger_store).lock_owned().await;
         let view = self.view(&ledger_store);
         let step = bootstrap::answer(&view, message);
-        if let (Message::Prepare(proposal), Says::Yes { .. }) = (message, &step.answer.says) {
+        if let (Message::Prepare(proposal), Body::Yes { .. }) = (message, &step.answer.body) {
             if !self.gate().admits(proposal) {
                 return Err(BootstrapError::RestoreUndecided);
             }
@@ -207,17 +207,18 @@ impl BootstrapDriver {
             }
             Decision::Propose(draft) => match failures.backoff(&draft) {
                 // The loop keeps running, so that the other servers keep hearing from this one.
-                Some((until, said)) => {
-                    let _woken_or_over = timeout_at(until, self.wait(said, event)).await;
+                Some((until, readiness)) => {
+                    let _woken_or_over = timeout_at(until, self.wait(readiness, event)).await;
                 }
                 None => self.propose(draft, failures).await?,
             },
             Decision::Wipe(cluster) => self.wipe(cluster).await,
             Decision::Join(cluster) => {
                 let gossip = &self.deps.gossip;
-                let said = conflicts::absence(gossip, cluster);
-                let said = said.unwrap_or_else(|| messages::joining(cluster, &gossip.servers()));
-                self.wait(said, event).await;
+                let readiness = conflicts::absence(gossip, cluster);
+                let readiness =
+                    readiness.unwrap_or_else(|| messages::joining(cluster, &gossip.servers()));
+                self.wait(readiness, event).await;
             }
             Decision::Serve(cluster) => {
                 // Store the cluster id again. It has its own file, and the process may have crashed
@@ -227,8 +228,8 @@ impl BootstrapDriver {
                 return Ok(Some(cluster));
             }
             Decision::Wait(waiting) => {
-                let said = messages::waiting(&waiting, &self.awaited_machines());
-                self.wait(said, event).await;
+                let readiness = messages::waiting(&waiting, &self.awaited_machines());
+                self.wait(readiness, event).await;
             }
         }
         Ok(None)
@@ -353,29 +354,29 @@ impl BootstrapDriver {
 
     /// Publishes the status message of the bootstrap. The message is one input to the agent's
     /// overall readiness status.
-    fn publish_status(&self, said: Readiness) {
-        self.said.send_if_modified(|now| {
-            if *now == said {
+    fn publish_status(&self, readiness: Readiness) {
+        self.readiness.send_if_modified(|now| {
+            if *now == readiness {
                 return false;
             }
             // Log Consul's "no known peers" message, because operators and scripts look for it.
             let is_alone = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
-            if now.reason == Reason::Starting && is_alone.contains(&said.reason) {
-                info!(target: "agent.server.raft", reason = %said.reason, detail = said.line,
+            if now.reason == Reason::Starting && is_alone.contains(&readiness.reason) {
+                info!(target: "agent.server.raft", reason = %readiness.reason, detail = readiness.line,
                     "no known peers, aborting election");
             } else {
-                debug!(target: "agent.server", reason = %said.reason, detail = said.line,
+                debug!(target: "agent.server", reason = %readiness.reason, detail = readiness.line,
                     "bootstrap");
             }
-            *now = said;
+            *now = readiness;
             true
         });
     }
 
-    /// Publishes `said`, the reason why the bootstrap cannot proceed, then sleeps until it is worth
+    /// Publishes `readiness`, the reason why the bootstrap cannot proceed, then sleeps until it is worth
     /// trying again. Returns at once if the `event` has already happened.
-    async fn wait(&self, said: Readiness, event: BoxFuture<'_, ()>) {
-        self.publish_status(said);
+    async fn wait(&self, readiness: Readiness, event: BoxFuture<'_, ()>) {
+        self.publish_status(readiness);
         tokio::select! {
             () = self.changed.notified() => {}
             () = event => {}

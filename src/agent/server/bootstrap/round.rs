@@ -104,7 +104,7 @@ impl BootstrapDriver {
             .saturating_mul(2_u32.saturating_pow(failures.all))
             .min(BACKOFF_MAX);
         let pause = rand::rng().random_range(Duration::ZERO..=most);
-        failures.backoff = Some((Instant::now() + pause, self.said()));
+        failures.backoff = Some((Instant::now() + pause, self.readiness()));
         Ok(())
     }
 

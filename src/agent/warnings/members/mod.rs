@@ -55,9 +55,9 @@ pub(super) async fn run(components: &Components) {
         add_new(&mut open, &before, &members);
         for (old, new) in members.changes_since(&before) {
             if let Some((old, new)) = old.zip(new)
-                && old.says.generation != new.says.generation
+                && old.info.generation != new.info.generation
             {
-                restarts.count(&new.says.name);
+                restarts.count(&new.info.name);
             }
         }
         // Every server counts, so that a new leader knows the loop too.
@@ -71,7 +71,7 @@ pub(super) async fn run(components: &Components) {
         let due: Vec<(NodeId, SocketAddr)> = open
             .iter()
             .filter(|(_, attempts)| attempts.is_due())
-            .filter_map(|(id, _)| Some((*id, alive(id)?.says.gossip_addr)))
+            .filter_map(|(id, _)| Some((*id, alive(id)?.info.gossip_addr)))
             .collect();
         let attempts = stream::iter(due).map(|(id, addr)| async move {
             let connected = timeout(TIMEOUT, components.host.connect(addr)).await;
@@ -88,7 +88,7 @@ pub(super) async fn run(components: &Components) {
             .filter(|(_, it)| it.failures > 1 && it.is_recent());
         let names = unreachable
             .filter_map(|(id, _)| members.get(*id))
-            .map(|it| format!("{} at {}", it.says.name, it.says.gossip_addr));
+            .map(|it| format!("{} at {}", it.info.name, it.info.gossip_addr));
         warnings.set(WarningCode::MemberUnreachable, warning(&short_list(names)));
     }
 }
@@ -97,12 +97,12 @@ pub(super) async fn run(components: &Components) {
 fn add_new(open: &mut BTreeMap<NodeId, Attempts>, before: &Roster, now: &Roster) {
     for (old, new) in now.changes_since(before) {
         let Some(new) = new else { continue };
-        let old = old.filter(|it| it.says.generation == new.says.generation);
+        let old = old.filter(|it| it.info.generation == new.info.generation);
         if old.is_none() {
-            open.remove(&new.says.node_id);
+            open.remove(&new.info.node_id);
         }
         if is_alive(new) && !old.is_some_and(is_alive) {
-            open.entry(new.says.node_id).or_default();
+            open.entry(new.info.node_id).or_default();
         }
     }
 }

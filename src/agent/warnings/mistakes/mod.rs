@@ -33,7 +33,7 @@ pub(super) fn held_clients(components: &Components) -> Option<Warning> {
 pub(super) fn same_address(components: &Components) -> Option<Warning> {
     let (node_id, at) = components.gossip.same_address()?;
     let (own, members) = (components.gossip.own(), components.gossip.roster());
-    let other = &members.get(node_id)?.says;
+    let other = &members.get(node_id)?.info;
     let (name, addr) = (&own.name, own.gossip_addr);
     (at.elapsed() < FRESH && other.gossip_addr == addr).then(|| {
         let other = &other.name;
@@ -196,7 +196,7 @@ fn other_datacenter(
 fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
     members
         .iter()
-        .any(|member| member.says.gossip_addr == addr && member.status == MemberStatus::Alive)
+        .any(|member| member.info.gossip_addr == addr && member.status == MemberStatus::Alive)
 }
 
 fn enrolling_stranger(components: &Components) -> Option<Warning> {
@@ -219,7 +219,7 @@ fn enrolling_stranger(components: &Components) -> Option<Warning> {
 pub(super) fn several_bootstrap(components: &Components) -> Option<Warning> {
     let members = components.gossip.servers();
     let alone = alive_servers(&members).filter(|(_, role)| role.bootstrap);
-    let names: Vec<_> = alone.map(|(member, _)| &member.says.name).collect();
+    let names: Vec<_> = alone.map(|(member, _)| &member.info.name).collect();
     (names.len() > 1).then(|| {
         Warning::new(
             format!(
@@ -243,7 +243,7 @@ pub(super) fn server_tls_mismatch(components: &Components) -> Option<Warning> {
         let failure = failures.iter().find(|it| {
             !it.is_caller && it.addr == role.rpc_addr && components.tls.is_mismatch(&it.fault)
         })?;
-        let name = &member.says.name;
+        let name = &member.info.name;
         Some(Warning::new(
             format!("TLS with {name} fails: {}", failure.fault),
             format!(

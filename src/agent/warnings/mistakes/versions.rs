@@ -23,7 +23,7 @@ fn old_servers(components: &Components) -> Option<Warning> {
 
 fn servers_warning(required: Version, servers: &[Member]) -> Option<Warning> {
     let older = servers.iter().filter(|server| is_before(required, server));
-    let older = short_list(older.map(|server| with_build(&server.says)));
+    let older = short_list(older.map(|server| with_build(&server.info)));
     (!older.is_empty()).then(|| {
         Warning::new(
             format!("this agent needs version {required} on the servers, so it refuses {older}"),
@@ -42,7 +42,7 @@ fn old_agents(components: &Components) -> Option<Warning> {
     let roster = components.gossip.roster();
     let clients = roster
         .iter()
-        .filter(|member| member.says.server().is_none());
+        .filter(|member| member.info.server().is_none());
     let linked = components
         .router
         .datacenters()
@@ -61,10 +61,10 @@ fn agents_warning<'a, 'b>(
     let is_old = |member: &&Member| is_before(OLDEST, member);
     let clients = clients
         .filter(is_old)
-        .map(|client| with_build(&client.says));
+        .map(|client| with_build(&client.info));
     let linked = linked
         .filter(is_old)
-        .map(|server| format!("{} in {}", with_build(&server.says), server.says.datacenter));
+        .map(|server| format!("{} in {}", with_build(&server.info), server.info.datacenter));
     let older = short_list(linked.chain(clients));
     (!older.is_empty()).then(|| {
         Warning::new(
@@ -76,8 +76,8 @@ fn agents_warning<'a, 'b>(
     })
 }
 
-fn with_build(says: &Announcement) -> String {
-    format!("{} ({})", says.name, says.build)
+fn with_build(info: &Announcement) -> String {
+    format!("{} ({})", info.name, info.build)
 }
 
 #[cfg(test)]
@@ -91,7 +91,7 @@ mod tests {
 
     fn running(number: u8, build: &str, status: MemberStatus) -> Member {
         let mut member = server(number, &format!("n{number}"), status);
-        Arc::make_mut(&mut member.says).build = build.to_owned();
+        Arc::make_mut(&mut member.info).build = build.to_owned();
         member
     }
 

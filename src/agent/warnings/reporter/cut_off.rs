@@ -73,7 +73,7 @@ fn pause(members: usize, failures: u32) -> Duration {
 /// The servers that gossip has known, or else the machines that the join sources list.
 fn server_ports(components: &Components) -> Vec<SocketAddr> {
     let members = components.gossip.servers();
-    let roles = members.iter().filter_map(|member| member.says.server());
+    let roles = members.iter().filter_map(|member| member.info.server());
     let known: Vec<SocketAddr> = roles.map(|role| role.rpc_addr).collect();
     if !known.is_empty() {
         return known;

@@ -40,7 +40,7 @@ pub(crate) async fn run(components: Arc<Components>) {
         };
         let jitter = rand::random_range(0.5..1.0);
         sleep_to_tick(CHANGE_INTERVAL.at(fleet).mul_f64(jitter)).await;
-        let is_ready = components.why.said().reason == Reason::Ready;
+        let is_ready = components.why.readiness().reason == Reason::Ready;
         if is_ready {
             ready_at = Instant::now();
         }
@@ -96,15 +96,15 @@ fn listed(why: &Why, is_stuck: bool) -> Vec<ListedWarning> {
     let mut warnings = why.warnings.now();
     let mut all = Vec::new();
     if is_stuck
-        && why.said().reason != Reason::Leaving
+        && why.readiness().reason != Reason::Leaving
         && let Some(finding) = why.findings().first()
     {
         let problem = &finding.problem;
-        let reason = problem.said.reason.code();
+        let reason = problem.readiness.reason.code();
         warnings.retain(|code, _| Some(*code) != problem.cause);
         all.push(ListedWarning {
             code: problem.cause.map_or(reason, WarningCode::as_str).to_owned(),
-            line: format!("not ready: {}", problem.said.line),
+            line: format!("not ready: {}", problem.readiness.line),
             advice: problem.advice(),
         });
     }

@@ -8,9 +8,9 @@ use super::super::*;
 fn no(view: &View, proposal: &Proposal) -> No {
     let step = answer(view, &Message::Prepare(proposal.clone()));
     assert_eq!(step.write, None, "a no binds nobody");
-    match step.answer.says {
-        Says::No { cluster, why } if cluster == proposal.cluster => why,
-        says => panic!("no no: {says:?}"),
+    match step.answer.body {
+        Body::No { cluster, why } if cluster == proposal.cluster => why,
+        body => panic!("no no: {body:?}"),
     }
 }
 
@@ -24,9 +24,9 @@ fn promised() -> View {
 
 fn fate_of(view: &View, proposal: &Proposal) -> (Option<Ledger>, ProposalStatus) {
     let step = answer(view, &Message::AskAbout(proposal.clone()));
-    match step.answer.says {
-        Says::Fate(fate) => (step.write, fate),
-        says => panic!("no fate: {says:?}"),
+    match step.answer.body {
+        Body::Fate(fate) => (step.write, fate),
+        body => panic!("no fate: {body:?}"),
     }
 }
 
@@ -40,7 +40,7 @@ fn blank_server_stores_promise_and_accepts() {
     let answer = Answer {
         from: RaftId::new(2),
         standing: BootstrapState::Promised(cluster(100)),
-        says: Says::Yes {
+        body: Body::Yes {
             cluster: cluster(100),
             electorate: 4,
         },
@@ -53,7 +53,7 @@ fn repeated_prepare_is_not_stored_again() {
     let view = promised();
     let step = answer(&view, &Message::Prepare(proposal(1, &[1, 2, 3])));
     assert_eq!(step.write, None);
-    assert!(matches!(step.answer.says, Says::Yes { .. }));
+    assert!(matches!(step.answer.body, Body::Yes { .. }));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn prepare_is_rejected_for_each_reason() {
     assert_eq!(no(&member, &good), No::InCluster(cluster(7)));
 
     let mut told = view(2, &[3]);
-    told.peer_mut(3).last_said = Some(BootstrapState::InCluster(cluster(7)));
+    told.peer_mut(3).last_state = Some(BootstrapState::InCluster(cluster(7)));
     assert_eq!(no(&told, &good), No::Heard(cluster(7)));
 
     let mut refused = promised();
@@ -179,7 +179,7 @@ fn forged_proposers_cause_bounded_writes() {
     let (ledger, fate) = fate_of(&view, &proposal(1, &[1, 2, 3]));
     assert_eq!((ledger.is_some(), fate), (true, ProposalStatus::Dead));
     let step = answer(&view, &Message::Prepare(proposal(1, &[1, 2, 3])));
-    assert!(matches!(step.answer.says, Says::Yes { .. }));
+    assert!(matches!(step.answer.body, Body::Yes { .. }));
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn server_without_bootstrap_expect_promises_as_witness() {
     let mut view = view(4, &[1, 2, 3]);
     view.own.expectation = Expectation::Nothing;
     let step = answer(&view, &Message::Prepare(proposal(1, &[1, 2, 3])));
-    assert!(matches!(step.answer.says, Says::Yes { .. }));
+    assert!(matches!(step.answer.body, Body::Yes { .. }));
 }
 
 #[test]

@@ -54,11 +54,11 @@ fn failed_blank_servers_leave_electorate() {
         view.peer_mut(n).status = MemberStatus::Failed;
     }
     assert_eq!(view.electorate(), 3);
-    view.peer_mut(4).last_said = None;
-    view.peer_mut(5).last_said = Some(BootstrapState::Promised(cluster(100)));
+    view.peer_mut(4).last_state = None;
+    view.peer_mut(5).last_state = Some(BootstrapState::Promised(cluster(100)));
     view.peer_mut(6).status = MemberStatus::Left;
     assert_eq!(view.electorate(), 5);
-    view.peer_mut(6).last_said = Some(BootstrapState::Promised(cluster(100)));
+    view.peer_mut(6).last_state = Some(BootstrapState::Promised(cluster(100)));
     assert_eq!(view.electorate(), 6);
     assert_eq!(code(&view), "waiting-unknown-peers");
 }
@@ -71,7 +71,7 @@ fn smaller_side_of_a_partition_waits_for_failed_servers_that_are_still_listed() 
             view.peer_mut(number).status = MemberStatus::Failed;
         }
         // This server counts anyway, and must not count twice.
-        view.peer_mut(7).last_said = None;
+        view.peer_mut(7).last_state = None;
         let listed = failed.iter().map(|&number| {
             let address = format!("10.0.0.{number}:8301");
             (NodeId::new(number), address.parse().unwrap())
@@ -103,9 +103,9 @@ fn replaced_failed_servers_do_not_block_bootstrap() {
     view.own.server = server(3);
     view.peers.remove(&NodeId::new(3));
     view.peers.insert(NodeId::new(4), peer(4));
-    for last_said in [Some(BootstrapState::Blank), None] {
-        view.peer_mut(1).last_said = last_said;
-        view.peer_mut(2).last_said = last_said;
+    for last_state in [Some(BootstrapState::Blank), None] {
+        view.peer_mut(1).last_state = last_state;
+        view.peer_mut(2).last_state = last_state;
         assert_eq!(decide(&view), propose(&[3, 4, 5], &[4, 5]));
     }
 }

@@ -53,14 +53,14 @@ fn failed_member_still_counts_for_its_cluster() {
     let mut view = view(1, &[2, 3, 4]);
     let peer = view.peer_mut(4);
     peer.status = MemberStatus::Failed;
-    peer.last_said = Some(BootstrapState::InCluster(cluster(7)));
+    peer.last_state = Some(BootstrapState::InCluster(cluster(7)));
     assert_eq!(written(&view).1, Change::Heard(cluster(7)));
 }
 
 #[test]
 fn hearsay_cluster_blocks_bootstrap_without_being_stored() {
     let mut view = view(1, &[2, 3, 4]);
-    view.peer_mut(4).last_said = Some(BootstrapState::Heard(cluster(7)));
+    view.peer_mut(4).last_state = Some(BootstrapState::Heard(cluster(7)));
     assert_eq!(decide(&view), Decision::Join(cluster(7)));
     view.peers.remove(&NodeId::new(4));
     assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3]));
@@ -75,7 +75,7 @@ fn calling_cluster_blocks_bootstrap_without_being_stored() {
     assert_eq!(view.standing(), BootstrapState::Heard(cluster(7)));
     let step = answer(&view, &Message::Prepare(wanted.clone()));
     assert_eq!(step.write, None);
-    assert!(matches!(step.answer.says, Says::No { why: No::Heard(it), .. } if it == cluster(7)));
+    assert!(matches!(step.answer.body, Body::No { why: No::Heard(it), .. } if it == cluster(7)));
     // After declaring the proposal dead, the server must still report the cluster it heard of.
     let step = answer(&view, &Message::AskAbout(wanted));
     assert_eq!(step.answer.standing, BootstrapState::Heard(cluster(7)));
@@ -95,7 +95,7 @@ fn two_known_clusters_are_ambiguous() {
 fn successor_is_obstructed_by_too_few_servers_but_not_by_their_old_cluster() {
     let obstacle = |others| {
         let mut view = view(1, others);
-        view.peer_mut(2).last_said = Some(BootstrapState::InCluster(cluster(7)));
+        view.peer_mut(2).last_state = Some(BootstrapState::InCluster(cluster(7)));
         obstacle_once_blank(view)
     };
     assert_eq!(obstacle(&[2, 3]), None);
@@ -193,7 +193,7 @@ fn silent_alive_server_is_not_blank() {
     view.peer_mut(4).contact = Contact::Silent;
     assert_eq!(code(&view), "waiting-unknown-peers");
     view.peer_mut(4).contact = Contact::Answered;
-    view.peer_mut(4).last_said = Some(BootstrapState::Lost);
+    view.peer_mut(4).last_state = Some(BootstrapState::Lost);
     assert_eq!(code(&view), "waiting-unknown-peers");
 }
 
@@ -205,7 +205,7 @@ fn majority_waits_for_attempt_of_live_server() {
         BootstrapState::Founding,
     ] {
         let mut view = view(1, &[2, 3, 4]);
-        view.peer_mut(4).last_said = Some(standing(cluster(100)));
+        view.peer_mut(4).last_state = Some(standing(cluster(100)));
         assert_eq!(code(&view), "founding-in-progress");
         view.peer_mut(4).status = MemberStatus::Failed;
         assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3]));
@@ -215,8 +215,8 @@ fn majority_waits_for_attempt_of_live_server() {
 #[test]
 fn waiting_server_names_proposer_of_attempt() {
     let mut view = view(1, &[2, 3, 4]);
-    view.peer_mut(2).last_said = Some(BootstrapState::Promised(cluster(100)));
-    view.peer_mut(4).last_said = Some(BootstrapState::Proposing(cluster(100)));
+    view.peer_mut(2).last_state = Some(BootstrapState::Promised(cluster(100)));
+    view.peer_mut(4).last_state = Some(BootstrapState::Proposing(cluster(100)));
     let waiting = Waiting::InProgress {
         cluster: cluster(100),
         proposer: Some("s4".parse().unwrap()),

@@ -20,19 +20,19 @@ fn begun(silent: u16) -> (View, Tally) {
     (view, tally)
 }
 
-fn said(from: u128, says: Says) -> Answer {
+fn answer_of(from: u128, body: Body) -> Answer {
     Answer {
         from: RaftId::new(from),
         standing: BootstrapState::Blank,
-        says,
+        body,
     }
 }
 
 fn yes(from: u128, electorate: u64) -> Answer {
     let cluster = cluster(100);
-    said(
+    answer_of(
         from,
-        Says::Yes {
+        Body::Yes {
             cluster,
             electorate,
         },
@@ -41,7 +41,7 @@ fn yes(from: u128, electorate: u64) -> Answer {
 
 fn no(from: u128, why: No) -> Answer {
     let cluster = cluster(100);
-    said(from, Says::No { cluster, why })
+    answer_of(from, Body::No { cluster, why })
 }
 
 fn heard(tally: &Tally, answers: &[Answer]) -> Tally {
@@ -194,16 +194,16 @@ fn timeout_aborts_and_names_silent_servers() {
 #[test]
 fn unrelated_responses_are_ignored() {
     let (view, tally) = begun(0);
-    let late = Says::Yes {
+    let late = Body::Yes {
         cluster: cluster(99),
         electorate: 4,
     };
     let strays = [
         yes(2, 4),
         yes(33, 4),
-        said(3, late),
-        said(3, Says::Noted),
-        said(3, Says::Fate(ProposalStatus::Pending)),
+        answer_of(3, late),
+        answer_of(3, Body::Noted),
+        answer_of(3, Body::Fate(ProposalStatus::Pending)),
     ];
     assert_eq!(heard(&tally, &strays).verdict(&view), Verdict::Pending);
 }

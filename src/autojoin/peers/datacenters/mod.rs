@@ -107,7 +107,7 @@ impl Server {
     }
 
     fn addr(&self) -> SocketAddr {
-        self.member.says.gossip_addr
+        self.member.info.gossip_addr
     }
 
     fn round_trip(&self) -> Option<Duration> {
@@ -160,7 +160,7 @@ impl Row {
     fn set_servers(&mut self, members: &[Member]) {
         let mut next: Vec<Server> = Vec::new();
         for member in members.iter().take(SERVERS_MAX) {
-            let addr = member.says.gossip_addr;
+            let addr = member.info.gossip_addr;
             if next.iter().all(|it| it.addr() != addr) {
                 let known = self.server(addr).cloned();
                 let mut server = known.unwrap_or_else(|| Server::new(member.clone()));
@@ -333,7 +333,7 @@ impl Table {
         let Some(row) = self.rows.get_mut(name) else {
             return false;
         };
-        let is_it = |it: &Server| it.member.says.name.as_str().eq_ignore_ascii_case(node);
+        let is_it = |it: &Server| it.member.info.name.as_str().eq_ignore_ascii_case(node);
         let is_known = node == "*" || row.servers.iter().any(is_it);
         row.servers.retain(|it| !is_it(it) || it.is_usable());
         let (cluster, is_empty) = (row.cluster, row.servers.is_empty());

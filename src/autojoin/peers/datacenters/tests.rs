@@ -41,7 +41,7 @@ fn claim(name: u8, cluster: u8) -> Claim {
 
 fn servers(name: u8, cluster: u8) -> Vec<Member> {
     let member = |n: u8| Member {
-        says: Arc::new(Announcement {
+        info: Arc::new(Announcement {
             node_id: NodeId::new(n.into()),
             name: format!("s{n}").parse().unwrap(),
             datacenter: dc(name),

@@ -37,8 +37,8 @@ pub(in crate::why) fn progress(facts: &Facts) -> Problem {
 
 fn too_few_servers(state: Readiness, facts: &Facts) -> Problem {
     if facts.sources.is_empty() && facts.is_alone {
-        let said = state.and("no join address is set");
-        return Problem::with_remedy(said, Reason::NoSources.advice());
+        let readiness = state.and("no join address is set");
+        return Problem::with_remedy(readiness, Reason::NoSources.advice());
     }
     let state = words::with_auto_queries(state, facts);
     if facts.listed_clients.is_empty() {

@@ -8,7 +8,8 @@ use crate::why::{Facts, Problem, Readiness, ServerReport, words};
 /// A new cluster serves nobody, and refuses the lost cluster's clients, until it has its backup.
 pub(in crate::why) fn restore(facts: &Facts) -> Option<Problem> {
     let refusal = facts.refusal.as_ref();
-    let meets_old_cluster = refusal.is_some_and(|said| said.reason == Reason::ClusterConflict);
+    let meets_old_cluster =
+        refusal.is_some_and(|readiness| readiness.reason == Reason::ClusterConflict);
     let is_restoring = facts.cluster.is_some() && (facts.has_leader() || meets_old_cluster);
     Problem::of_warning(Reason::Formed, WarningCode::RestoreWaiting, facts).filter(|_| is_restoring)
 }
@@ -18,7 +19,7 @@ pub(in crate::why) fn new_servers(facts: &Facts) -> Option<Problem> {
     let is_turned_away =
         facts.servers_are_blank && facts.silence().is_some() && facts.tls_called.is_none();
     let cluster = facts.cluster.filter(|_| is_turned_away)?;
-    let said = Readiness {
+    let readiness = Readiness {
         reason: Reason::NoLeader,
         line: format!(
             "no server of cluster {cluster} is alive, and the new ones are in no cluster yet: {}",
@@ -31,7 +32,11 @@ pub(in crate::why) fn new_servers(facts: &Facts) -> Option<Problem> {
          they wait for.",
         facts.name
     );
-    Some(Problem::caused_by(said, WarningCode::ClusterGone, remedy))
+    Some(Problem::caused_by(
+        readiness,
+        WarningCode::ClusterGone,
+        remedy,
+    ))
 }
 
 /// Says why this server's cluster has no leader.
@@ -57,8 +62,9 @@ pub(in crate::why) fn quorum(facts: &Facts) -> Option<Problem> {
 fn lost_quorum(cluster: ClusterId, lost: &Readiness, facts: &Facts) -> Problem {
     let code = WarningCode::RestoreWaiting;
     if let Some(warning) = facts.warnings.get(&code) {
-        let said = Readiness::new(Reason::QuorumLost, "most voters are missing").and(&warning.line);
-        return Problem::caused_by(said, code, &warning.advice).missing(&lost.missing);
+        let readiness =
+            Readiness::new(Reason::QuorumLost, "most voters are missing").and(&warning.line);
+        return Problem::caused_by(readiness, code, &warning.advice).missing(&lost.missing);
     }
     if !facts.has_left {
         return Problem::new(lost.clone());
@@ -82,8 +88,8 @@ fn lost_quorum(cluster: ClusterId, lost: &Readiness, facts: &Facts) -> Problem {
 /// A server answers this client, and has a leader.
 pub(in crate::why) fn servers(facts: &Facts) -> Option<Problem> {
     if facts.servers.is_empty() {
-        let said = words::with_auto_queries(words::no_servers(&facts.gone), facts);
-        return Some(Problem::new(said));
+        let readiness = words::with_auto_queries(words::no_servers(&facts.gone), facts);
+        return Some(Problem::new(readiness));
     }
     Some(match &facts.told {
         None => Problem::new(Readiness::new(
@@ -99,14 +105,14 @@ pub(in crate::why) fn servers(facts: &Facts) -> Option<Problem> {
 
 /// The advice for the server's code would make the operator change this client.
 fn relayed(told: &ServerReport) -> Problem {
-    let said = words::told(told);
-    if said.reason.stage() == Stage::Well {
-        return Problem::new(said);
+    let readiness = words::told(told);
+    if readiness.reason.stage() == Stage::Well {
+        return Problem::new(readiness);
     }
     let remedy = format!(
         "Nothing is needed on this client. Run `quorate status` on the server at {}, which has the \
          remedy.",
         told.by
     );
-    Problem::with_remedy(said, remedy)
+    Problem::with_remedy(readiness, remedy)
 }

@@ -15,8 +15,8 @@ pub(in crate::why) fn enrolment(facts: &Facts) -> Option<Problem> {
         return None;
     }
     let mut symptoms = Vec::new();
-    symptoms.extend(facts.tls_called.as_ref().map(|said| said.reason));
-    symptoms.extend(facts.refusal.as_ref().map(|said| said.reason));
+    symptoms.extend(facts.tls_called.as_ref().map(|readiness| readiness.reason));
+    symptoms.extend(facts.refusal.as_ref().map(|readiness| readiness.reason));
     symptoms.extend(facts.silence().map(|_| Reason::ServersSilent));
     if facts.servers.is_empty() {
         symptoms.extend(facts.refusals().map(|refusal| refusal.reason));
@@ -70,12 +70,12 @@ pub(in crate::why) fn tls(facts: &Facts) -> Option<Problem> {
     let awaits_call =
         facts.cut_off.is_some() || (is_new && facts.bootstrap_in(&AWAITS_CALLS).is_some());
     let incoming = facts.tls_caller.as_ref().filter(|_| awaits_call);
-    let said = facts.tls_called.as_ref().or(incoming)?;
+    let readiness = facts.tls_called.as_ref().or(incoming)?;
     // A server's certificate names its datacenter, so that refusal explains the handshake.
     let other_datacenter = facts.refused_for(Reason::WrongDatacenter);
     let other_datacenter = other_datacenter.filter(|_| is_new || !facts.is_server);
-    let said = other_datacenter.map_or_else(|| said.clone(), words::refused);
-    Some(refusal_problem(said, facts))
+    let readiness = other_datacenter.map_or_else(|| readiness.clone(), words::refused);
+    Some(refusal_problem(readiness, facts))
 }
 
 /// Voters with another gossip key look dead although they run. If they are a majority, the advice
@@ -104,7 +104,7 @@ pub(in crate::why) fn bootstrap_key(facts: &Facts) -> Option<Problem> {
 
 /// A join is refused. Agents that this server refuses count if they could be all the missing servers.
 pub(in crate::why) fn join(facts: &Facts) -> Option<Problem> {
-    let said = if let Some(refusal) = facts.refusals().next() {
+    let readiness = if let Some(refusal) = facts.refusals().next() {
         Some(words::refused(refusal))
     } else if facts.is_alone && facts.is_called_with_another_key {
         let line = "agents with another gossip key, or with none, are contacting this agent";
@@ -114,12 +114,12 @@ pub(in crate::why) fn join(facts: &Facts) -> Option<Problem> {
             && (1..=facts.strangers.len()).contains(&facts.lacking);
         facts.strangers.first().filter(|_| would_suffice).cloned()
     };
-    said.map(|said| refusal_problem(said, facts))
+    readiness.map(|readiness| refusal_problem(readiness, facts))
 }
 
 /// A server that lacks others also lists a refusal that may concern one of them.
 pub(in crate::why) fn other_agents(facts: &Facts) -> Option<Problem> {
-    let said = if !facts.is_server || facts.is_led {
+    let readiness = if !facts.is_server || facts.is_led {
         None
     } else if facts.cluster.is_some() {
         facts.refused_for(Reason::KeyMismatch).map(words::refused)
@@ -127,21 +127,21 @@ pub(in crate::why) fn other_agents(facts: &Facts) -> Option<Problem> {
         let waiting = facts.waiting_bootstrap();
         waiting.and_then(|_| facts.strangers.first().cloned())
     };
-    said.map(Problem::new)
+    readiness.map(Problem::new)
 }
 
 /// The remedy for a mismatch of keys or certificates depends on where this agent's own come from.
-fn refusal_problem(said: Readiness, facts: &Facts) -> Problem {
-    let is_mismatch = matches!(said.reason, Reason::TlsMismatch | Reason::KeyMismatch);
+fn refusal_problem(readiness: Readiness, facts: &Facts) -> Problem {
+    let is_mismatch = matches!(readiness.reason, Reason::TlsMismatch | Reason::KeyMismatch);
     if is_mismatch && facts.lacks_credentials {
-        Problem::with_remedy(said, add_credentials(facts))
-    } else if said.reason == Reason::TlsMismatch && facts.has_wrong_dates {
-        Problem::with_remedy(said, CHECK_CLOCKS.to_owned())
+        Problem::with_remedy(readiness, add_credentials(facts))
+    } else if readiness.reason == Reason::TlsMismatch && facts.has_wrong_dates {
+        Problem::with_remedy(readiness, CHECK_CLOCKS.to_owned())
     } else if is_mismatch && facts.has_secret_file {
-        let remedy = compare_secret_files(&said, facts);
-        Problem::caused_by(said, WarningCode::ServersDiffer, remedy)
+        let remedy = compare_secret_files(&readiness, facts);
+        Problem::caused_by(readiness, WarningCode::ServersDiffer, remedy)
     } else {
-        Problem::new(said)
+        Problem::new(readiness)
     }
 }
 
@@ -159,11 +159,11 @@ fn add_credentials(facts: &Facts) -> String {
     )
 }
 
-fn compare_secret_files(said: &Readiness, facts: &Facts) -> String {
+fn compare_secret_files(readiness: &Readiness, facts: &Facts) -> String {
     let name = &facts.name;
     let mut others: BTreeSet<&String> = facts.refusals().map(|refusal| &refusal.address).collect();
     if others.is_empty() {
-        others.extend(&said.missing);
+        others.extend(&readiness.missing);
     }
     let others = match short_list(others) {
         list if list.is_empty() => "Other agents".to_owned(),

@@ -43,22 +43,29 @@ pub(in crate::why) fn lookups(facts: &Facts) -> Option<Problem> {
     };
     let has_failure = facts.sources.iter().any(|source| source.failure.is_some());
     if pending.iter().any(is_recent) || (!pending.is_empty() && !has_failure) {
-        let said = words::of_sources(Reason::Looking, &pending);
-        return Some(Problem::new(words::with_silent_sources(said, &pending)));
+        let readiness = words::of_sources(Reason::Looking, &pending);
+        return Some(Problem::new(words::with_silent_sources(
+            readiness, &pending,
+        )));
     }
-    let said = worst_failure(facts, &LOOKUP_FAILURES)?;
-    let first = said.missing.first();
+    let readiness = worst_failure(facts, &LOOKUP_FAILURES)?;
+    let first = readiness.missing.first();
     let notes = first.and_then(|name| facts.lookups.get(name));
     let is_awaited = facts.lacking == 0
         && facts
             .bootstrap_in(&[Reason::WaitingUnknownPeers])
-            .is_some_and(|state| said.missing.iter().any(|name| state.missing.contains(name)));
+            .is_some_and(|state| {
+                readiness
+                    .missing
+                    .iter()
+                    .any(|name| state.missing.contains(name))
+            });
     let failures = facts.sources.iter().filter_map(|source| source.failure);
     let failed_lookups = failures.filter(|failure| LOOKUP_FAILURES.contains(failure));
     let mut problem = Problem {
         remedy: notes.and_then(|notes| notes.remedy.clone()),
         repeats: (failed_lookups.count() == 1).then_some(WarningCode::JoinLookupFailed),
-        ..Problem::new(said)
+        ..Problem::new(readiness)
     };
     if is_awaited {
         problem.remedy = Some(format!(
@@ -76,7 +83,7 @@ pub(in crate::why) fn peers(facts: &Facts) -> Option<Problem> {
     if !depends_on_entries(facts) {
         return None;
     }
-    let said = if facts.sources.is_empty() {
+    let readiness = if facts.sources.is_empty() {
         Some(Readiness::plain(Reason::NoSources))
     } else {
         worst_failure(facts, &JOIN_FAILURES)
@@ -88,7 +95,7 @@ pub(in crate::why) fn peers(facts: &Facts) -> Option<Problem> {
     let awaits_start = facts
         .waiting_bootstrap()
         .is_some_and(|state| remedy_for_awaited(state, facts).is_some());
-    let has_other_code = |said: &Readiness| match said.reason {
+    let has_other_code = |readiness: &Readiness| match readiness.reason {
         Reason::PeersUnreachable | Reason::NoSources => bootstraps,
         Reason::OnlySelf => awaits_start,
         _ => false,
@@ -97,7 +104,9 @@ pub(in crate::why) fn peers(facts: &Facts) -> Option<Problem> {
         remedy: unusual_port(facts).filter(|_| readiness.reason == Reason::PeersUnreachable),
         ..Problem::new(readiness)
     };
-    said.filter(|said| !has_other_code(said)).map(problem)
+    readiness
+        .filter(|readiness| !has_other_code(readiness))
+        .map(problem)
 }
 
 /// The remedy if all listed addresses have one port, which is not the default.
@@ -131,15 +140,15 @@ fn depends_on_entries(facts: &Facts) -> bool {
 
 /// Describes the entries that have the first of `failures` that occurs.
 fn worst_failure(facts: &Facts, failures: &[Reason]) -> Option<Readiness> {
-    let said = failures.iter().find_map(|&reason| {
+    let readiness = failures.iter().find_map(|&reason| {
         let sources = facts.sources.iter();
         let failed: Vec<&Source> = sources
             .filter(|source| source.failure == Some(reason))
             .collect();
         (!failed.is_empty()).then(|| words::of_sources(reason, &failed))
     })?;
-    let said = words::with_silent_sources(said, &first_attempts(facts));
-    Some(words::with_auto_queries(said, facts))
+    let readiness = words::with_silent_sources(readiness, &first_attempts(facts));
+    Some(words::with_auto_queries(readiness, facts))
 }
 
 fn first_attempts(facts: &Facts) -> Vec<&Source> {

@@ -9,8 +9,8 @@ use crate::why::{Facts, Problem, Readiness, words};
 /// A removed server is also leaving, and the removal says more.
 pub(in crate::why) fn running(facts: &Facts) -> Option<Problem> {
     let leaving = || facts.leaving.as_deref().map(words::leaving);
-    let said = facts.removed.clone().or_else(leaving);
-    said.map(Problem::new)
+    let readiness = facts.removed.clone().or_else(leaving);
+    readiness.map(Problem::new)
 }
 
 /// The agent may still reach the others, but the catalog and DNS send everyone to the old address.
@@ -27,17 +27,18 @@ pub(in crate::why) fn disk(facts: &Facts) -> Option<Problem> {
         missing: vec![facts.name.clone()],
     });
     let needs_others = facts.bootstrap_in(&[Reason::Joining]).is_none();
-    let other = facts.reported.iter().find_map(|(name, said)| {
-        let names_itself = said.missing == slice::from_ref(name);
-        (needs_others && said.reason == Reason::FoundingBlocked && names_itself).then_some(said)
+    let other = facts.reported.iter().find_map(|(name, readiness)| {
+        let names_itself = readiness.missing == slice::from_ref(name);
+        (needs_others && readiness.reason == Reason::FoundingBlocked && names_itself)
+            .then_some(readiness)
     });
-    let said = own.or_else(|| other.cloned())?;
+    let readiness = own.or_else(|| other.cloned())?;
     let remedy = format!(
         "Free space on the disk of {}, or repair it. The bootstrap then continues without a restart.",
-        short_list(&said.missing)
+        short_list(&readiness.missing)
     );
     Some(Problem::caused_by(
-        said,
+        readiness,
         WarningCode::DiskWriteFailed,
         remedy,
     ))

@@ -19,8 +19,8 @@ pub(in crate::why) fn advertised_address(facts: &Facts) -> Option<Problem> {
             .or_else(|| lack_of_peers(facts))
             .or_else(|| silence.map(|error| words::servers_silent(&facts.servers, error)));
         if let Some(symptom) = symptom {
-            let said = Readiness::new(symptom.reason, &warning.line).and(&symptom.line);
-            let problem = Problem::caused_by(said, code, &warning.advice);
+            let readiness = Readiness::new(symptom.reason, &warning.line).and(&symptom.line);
+            let problem = Problem::caused_by(readiness, code, &warning.advice);
             return Some(problem.missing(slice::from_ref(&facts.name)));
         }
     }
@@ -50,20 +50,20 @@ pub(in crate::why) fn join_port(facts: &Facts) -> Option<Problem> {
 
 /// This server reaches the leader's server port, and the other servers reach its own.
 pub(in crate::why) fn server_port(facts: &Facts) -> Option<Problem> {
-    let mut said = blocked_calls(facts)?;
+    let mut readiness = blocked_calls(facts)?;
     let Some(own) = facts.rpc_addr else {
-        return Some(Problem::new(said));
+        return Some(Problem::new(readiness));
     };
     let name = &facts.name;
-    let others = short_list(&said.missing);
+    let others = short_list(&readiness.missing);
     let remedy = if facts.is_led {
         format!(
             "Allow TCP from {name} to the server port of {others} in every firewall on the way, or \
              correct `advertise_addr` of {others}."
         )
     } else if facts.cut_off.is_some() || facts.not_calling.len() >= facts.servers.len() {
-        said.line = format!("{name} is not reached at {own}: {}", said.line);
-        said.missing = vec![name.clone()];
+        readiness.line = format!("{name} is not reached at {own}: {}", readiness.line);
+        readiness.missing = vec![name.clone()];
         format!(
             "Allow TCP to {own} on {name} and in every firewall on the way, or correct \
              `advertise_addr` of {name}."
@@ -72,7 +72,7 @@ pub(in crate::why) fn server_port(facts: &Facts) -> Option<Problem> {
         format!("Other servers reach {name}, so allow TCP from {others} to {own}.")
     };
     Some(Problem::caused_by(
-        said,
+        readiness,
         WarningCode::ServerPortClosed,
         remedy,
     ))

@@ -40,8 +40,8 @@ pub(in crate::why) fn large_packets(facts: &Facts) -> Option<Problem> {
     let loses_writes = facts.writes_keep_failing && facts.is_current;
     let warning = facts.warnings.get(&code).filter(|_| loses_writes)?;
     let line = format!("writes keep timing out: {}", warning.line);
-    let said = Readiness::new(Reason::PortUnreached, line);
-    Some(Problem::caused_by(said, code, &warning.advice))
+    let readiness = Readiness::new(Reason::PortUnreached, line);
+    Some(Problem::caused_by(readiness, code, &warning.advice))
 }
 
 /// No earlier node keeps this agent out of the catalog.
@@ -68,7 +68,7 @@ pub(in crate::why) fn catch_up(facts: &Facts) -> Option<Problem> {
 /// Names the slow disks as the cause of `effect`.
 pub(super) fn slow_disks(effect: &str, facts: &Facts) -> Problem {
     let names = short_list(&facts.slow_disks);
-    let said = Readiness {
+    let readiness = Readiness {
         reason: Reason::NoLeader,
         line: format!("{effect}; an fsync takes more than 1 s on the disk of {names}"),
         missing: facts.slow_disks.clone(),
@@ -77,12 +77,12 @@ pub(super) fn slow_disks(effect: &str, facts: &Facts) -> Problem {
         "Repair or replace the disk of {names}, or take other load off it. The cluster goes on \
          without a restart."
     );
-    Problem::caused_by(said, WarningCode::DiskSlow, remedy)
+    Problem::caused_by(readiness, WarningCode::DiskSlow, remedy)
 }
 
 fn stalled(line: String) -> Problem {
-    let said = Readiness::new(Reason::PortUnreached, line);
-    Problem::caused_by(said, WarningCode::ReplicationStalled, STALL_ADVICE)
+    let readiness = Readiness::new(Reason::PortUnreached, line);
+    Problem::caused_by(readiness, WarningCode::ReplicationStalled, STALL_ADVICE)
 }
 
 fn not_reaching(leader: &str, behind: &str) -> String {

@@ -1,7 +1,7 @@
 //! Why nobody was found.
 
 use super::super::*;
-use super::{check, decide, failed, said, server, source};
+use super::{check, decide, failed, readiness_of, server, source};
 
 /// The expected reason, the bootstrap's reason, and the sources' failures.
 type Row = (Reason, Reason, &'static [Reason]);
@@ -72,7 +72,7 @@ fn isolated_agent_reports_most_actionable_failure() {
 fn source_failure_is_reason_only_if_nothing_else_is_missing() {
     let waits = |missing: &[&str]| Facts {
         is_alone: false,
-        founding: Some(said(Reason::WaitingUnknownPeers, missing)),
+        founding: Some(readiness_of(Reason::WaitingUnknownPeers, missing)),
         sources: vec![source("a", Some(Reason::Credentials))],
         ..server()
     };
@@ -137,9 +137,9 @@ fn hung_source_alone_is_named() {
     let lines = [0, 3, 12, 29].map(|seconds| decide(&with(seconds)));
     let plain = format!("{}: a", Reason::Looking.prose());
     assert_eq!(lines[0].line, plain);
-    for (said, step) in lines[1..].iter().zip([2, 10, 20]) {
-        assert_eq!(said.reason, Reason::Looking);
+    for (readiness, step) in lines[1..].iter().zip([2, 10, 20]) {
+        assert_eq!(readiness.reason, Reason::Looking);
         let line = format!("{plain}; no answer for {step} s or more from a");
-        assert_eq!((&said.line, said.missing.len()), (&line, 1));
+        assert_eq!((&readiness.line, readiness.missing.len()), (&line, 1));
     }
 }

@@ -26,7 +26,7 @@ fn client() -> Facts {
     }
 }
 
-fn said(reason: Reason, missing: &[&str]) -> Readiness {
+fn readiness_of(reason: Reason, missing: &[&str]) -> Readiness {
     Readiness {
         missing: missing.iter().map(|name| (*name).to_owned()).collect(),
         ..Readiness::plain(reason)
@@ -37,7 +37,7 @@ fn said(reason: Reason, missing: &[&str]) -> Readiness {
 fn founding(reason: Reason, is_alone: bool) -> Facts {
     Facts {
         is_alone,
-        founding: Some(said(reason, &[])),
+        founding: Some(readiness_of(reason, &[])),
         ..server()
     }
 }
@@ -114,21 +114,21 @@ fn told(facts: Facts, reason: Reason) -> Facts {
         is_alone: false,
         told: Some(Ok(ServerReport {
             by: "192.0.2.1:8300".to_owned(),
-            said: said(reason, &["s2"]),
+            readiness: readiness_of(reason, &["s2"]),
         })),
         ..facts
     }
 }
 
 fn decide(facts: &Facts) -> Readiness {
-    diagnose(facts).said
+    diagnose(facts).readiness
 }
 
 /// The reason codes of all findings.
 fn codes(facts: &Facts) -> Vec<Reason> {
     let findings = diagnose(facts).findings.into_iter();
     findings
-        .map(|finding| finding.problem.said.reason)
+        .map(|finding| finding.problem.readiness.reason)
         .collect()
 }
 
@@ -142,7 +142,7 @@ fn check(rows: impl IntoIterator<Item = (Reason, Facts)>) {
 fn ready_and_terminal_states_take_precedence() {
     let refused = |facts| Facts {
         is_alone: true,
-        refusal: Some(said(Reason::NameConflict, &[])),
+        refusal: Some(readiness_of(Reason::NameConflict, &[])),
         ..facts
     };
     check([
@@ -163,7 +163,7 @@ fn ready_and_terminal_states_take_precedence() {
         (
             Reason::Removed,
             Facts {
-                removed: Some(said(Reason::Removed, &[])),
+                removed: Some(readiness_of(Reason::Removed, &[])),
                 leaving: Some(Vec::new()),
                 ..member(false, true)
             },
@@ -174,7 +174,7 @@ fn ready_and_terminal_states_take_precedence() {
 #[test]
 fn rejection_is_reason_only_while_isolated() {
     let refused = |is_alone| Facts {
-        refusal: Some(said(Reason::NodeIdConflict, &[])),
+        refusal: Some(readiness_of(Reason::NodeIdConflict, &[])),
         ..founding(Reason::WaitingForServers, is_alone)
     };
     check([
@@ -182,7 +182,7 @@ fn rejection_is_reason_only_while_isolated() {
         (Reason::WaitingForServers, refused(false)),
     ]);
     let torn = |cluster| Facts {
-        ambiguity: Some(said(Reason::AmbiguousCluster, &[])),
+        ambiguity: Some(readiness_of(Reason::AmbiguousCluster, &[])),
         cluster,
         ..founding(Reason::WaitingForServers, false)
     };
@@ -195,7 +195,7 @@ fn rejection_is_reason_only_while_isolated() {
 #[test]
 fn member_without_leader_reports_no_leader() {
     let with = |reason| Facts {
-        founding: Some(said(reason, &["s2"])),
+        founding: Some(readiness_of(reason, &["s2"])),
         voters: voters(&[true, false]),
         ..member(false, true)
     };
@@ -303,7 +303,7 @@ fn client_relays_server_reason() {
 #[test]
 fn client_that_one_server_serves_does_not_blame_tls() {
     let facts = Facts {
-        tls_called: Some(said(Reason::TlsMismatch, &["s2"])),
+        tls_called: Some(readiness_of(Reason::TlsMismatch, &["s2"])),
         ..told(client(), Reason::Ready)
     };
     check([(Reason::Joining, facts)]);
@@ -312,11 +312,11 @@ fn client_that_one_server_serves_does_not_blame_tls() {
 #[test]
 fn tls_mismatch_precedence_depends_on_direction() {
     let called = |facts| Facts {
-        tls_called: Some(said(Reason::TlsMismatch, &["s2"])),
+        tls_called: Some(readiness_of(Reason::TlsMismatch, &["s2"])),
         ..facts
     };
     let turned_away = |facts| Facts {
-        tls_caller: Some(said(Reason::TlsMismatch, &["192.0.2.2"])),
+        tls_caller: Some(readiness_of(Reason::TlsMismatch, &["192.0.2.2"])),
         ..facts
     };
     let lost = Facts {

@@ -5,12 +5,12 @@ use super::*;
 #[test]
 fn more_specific_reason_wins() {
     let both = Facts {
-        refusal: Some(said(Reason::NameConflict, &[])),
-        ambiguity: Some(said(Reason::AmbiguousCluster, &[])),
+        refusal: Some(readiness_of(Reason::NameConflict, &[])),
+        ambiguity: Some(readiness_of(Reason::AmbiguousCluster, &[])),
         ..server()
     };
     let led = Facts {
-        tls_called: Some(said(Reason::TlsMismatch, &["s2"])),
+        tls_called: Some(readiness_of(Reason::TlsMismatch, &["s2"])),
         ..member(true, false)
     };
     let called = Facts {

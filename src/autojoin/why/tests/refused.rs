@@ -2,7 +2,8 @@
 
 use super::super::*;
 use super::{
-    check, client, codes, decide, founding, member, refusing, refusing_at, said, told, voters,
+    check, client, codes, decide, founding, member, readiness_of, refusing, refusing_at, told,
+    voters,
 };
 
 #[test]
@@ -29,7 +30,7 @@ fn rejecting_address_precedes_missing_servers() {
 #[test]
 fn rejected_agent_is_reason_only_if_it_is_missing_server() {
     let refused = |waits, lacking, count| Facts {
-        strangers: vec![said(Reason::NodeIdConflict, &["s9"]); count],
+        strangers: vec![readiness_of(Reason::NodeIdConflict, &["s9"]); count],
         lacking,
         ..founding(waits, false)
     };
@@ -56,7 +57,7 @@ fn rejected_agent_is_reason_only_if_it_is_missing_server() {
     check(rows);
     assert!(decide(&refused(waits, 2, 1)).missing.is_empty());
     let client = Facts {
-        strangers: vec![said(Reason::NodeIdConflict, &["s9"])],
+        strangers: vec![readiness_of(Reason::NodeIdConflict, &["s9"])],
         ..told(client(), waits)
     };
     assert_eq!(codes(&client), [waits]);
@@ -66,7 +67,7 @@ fn rejected_agent_is_reason_only_if_it_is_missing_server() {
 fn key_mismatch_explains_no_leader_only_for_majority() {
     let lost = |alive: &[bool], hosts: &[u8]| {
         let facts = Facts {
-            founding: Some(said(Reason::QuorumLost, &["s1", "s2"])),
+            founding: Some(readiness_of(Reason::QuorumLost, &["s1", "s2"])),
             voters: voters(alive),
             ..member(false, true)
         };

@@ -38,14 +38,14 @@ fn slow_disk(is_led: bool) -> Facts {
 fn slow_disk_is_named_instead_of_the_network() {
     let leader = first(&stall(&[], true));
     let follower = Facts {
-        reported: [("s3".to_owned(), leader.said.clone())].into(),
+        reported: [("s3".to_owned(), leader.readiness.clone())].into(),
         ..slow_disk(true)
     };
     let follower = first(&follower);
     let leaderless = first(&slow_disk(false));
     for problem in [leader, follower, leaderless] {
         assert_eq!(problem.cause, Some(WarningCode::DiskSlow));
-        assert!(problem.said.line.ends_with("s2"), "{problem:?}");
+        assert!(problem.readiness.line.ends_with("s2"), "{problem:?}");
     }
 }
 
@@ -54,7 +54,7 @@ fn slow_disk_hides_no_other_cause_and_is_none_while_writes_succeed() {
     assert_eq!(diagnose(&stall(&[], false)).findings, []);
     let problem = first(&stall(&["s3"], true));
     assert_eq!(problem.cause, Some(WarningCode::ReplicationStalled));
-    assert_eq!(problem.said.missing, ["s3"]);
+    assert_eq!(problem.readiness.missing, ["s3"]);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn failed_lookup_shows_the_providers_error_and_remedy() {
     };
     facts.lookups.insert("a".to_owned(), notes);
     let problem = first(&facts);
-    assert!(problem.said.line.ends_with("the error"), "{problem:?}");
+    assert!(problem.readiness.line.ends_with("the error"), "{problem:?}");
     assert_eq!(problem.advice(), "The remedy.");
 }
 
@@ -83,7 +83,7 @@ fn failed_lookup_is_awaited_only_if_no_server_is_lacking() {
     for (lacking, is_awaited) in [(0, true), (2, false)] {
         let facts = Facts {
             lacking,
-            founding: Some(said(Reason::WaitingUnknownPeers, &["a"])),
+            founding: Some(readiness_of(Reason::WaitingUnknownPeers, &["a"])),
             sources: vec![source("a", Some(Reason::DiscoveryFailed))],
             ..server()
         };
@@ -120,10 +120,10 @@ fn refused_enrolment_counts_only_while_the_client_is_turned_away() {
         ..warned(client(), WarningCode::NotEnrolled)
     };
     let problem = first(&refusing(refused.clone(), Reason::KeyMismatch));
-    assert_eq!(problem.said.reason, Reason::Credentials);
+    assert_eq!(problem.readiness.reason, Reason::Credentials);
     assert_eq!(problem.advice(), "The remedy.");
     let answered = told(refused, Reason::QuorumLost);
-    assert_eq!(first(&answered).said.reason, Reason::QuorumLost);
+    assert_eq!(first(&answered).readiness.reason, Reason::QuorumLost);
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn client_that_has_no_answer_yet_is_not_ready() {
         ..told(client(), Reason::Ready)
     };
     let diagnosis = diagnose(&facts);
-    assert_eq!(diagnosis.said.reason, Reason::Looking);
+    assert_eq!(diagnosis.readiness.reason, Reason::Looking);
     assert!(diagnosis.findings[0].is_unknown);
 }
 
@@ -148,7 +148,7 @@ fn silent_address_does_not_hide_the_answer_of_another_server() {
     };
     assert_eq!(first(&facts).cause, Some(WarningCode::NotEnrolled));
     let answered = refusing(facts, Reason::NoLeader);
-    assert_eq!(first(&answered).said.reason, Reason::NoLeader);
+    assert_eq!(first(&answered).readiness.reason, Reason::NoLeader);
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn agent_on_loopback_needs_a_restart_only_if_its_machine_has_an_address() {
 #[test]
 fn reset_names_this_data_directory_only_if_it_is_the_one_to_reset() {
     let refused = |reason| Facts {
-        refusal: Some(said(reason, &[])),
+        refusal: Some(readiness_of(reason, &[])),
         ..server()
     };
     let copy = Facts {

@@ -5,15 +5,15 @@ use super::*;
 #[test]
 fn cut_off_server_precedes_no_leader_and_joining() {
     let cut_off = |facts| Facts {
-        cut_off: Some(said(Reason::PortUnreached, &["s1"])),
+        cut_off: Some(readiness_of(Reason::PortUnreached, &["s1"])),
         ..facts
     };
     let lost = Facts {
-        founding: Some(said(Reason::QuorumLost, &[])),
+        founding: Some(readiness_of(Reason::QuorumLost, &[])),
         ..member(false, true)
     };
     let turned_away = Facts {
-        tls_caller: Some(said(Reason::TlsMismatch, &["192.0.2.2"])),
+        tls_caller: Some(readiness_of(Reason::TlsMismatch, &["192.0.2.2"])),
         ..member(false, true)
     };
     check([
@@ -33,18 +33,18 @@ fn cut_off_server_precedes_no_leader_and_joining() {
 fn cut_off_server_does_not_say_that_its_cluster_has_no_leader() {
     let mut facts = member(false, true);
     assert!(codes(&facts).contains(&Reason::NoLeader));
-    facts.cut_off = Some(said(Reason::PortUnreached, &["s1"]));
+    facts.cut_off = Some(readiness_of(Reason::PortUnreached, &["s1"]));
     assert!(!codes(&facts).contains(&Reason::NoLeader));
 }
 
 #[test]
 fn unreachable_leader_precedes_ready() {
     let unreached = |facts| Facts {
-        leader_unreached: Some(said(Reason::PortUnreached, &["s1"])),
+        leader_unreached: Some(readiness_of(Reason::PortUnreached, &["s1"])),
         ..facts
     };
     let turned_away = Facts {
-        tls_called: Some(said(Reason::TlsMismatch, &["192.0.2.2"])),
+        tls_called: Some(readiness_of(Reason::TlsMismatch, &["192.0.2.2"])),
         ..member(true, true)
     };
     let leaves = Facts {
@@ -68,12 +68,17 @@ fn client_without_servers_names_known_ones() {
         gone: (1..=10).map(state).collect(),
         ..client()
     };
-    let said = decide(&facts);
-    assert_eq!(said.reason, Reason::NoServers);
-    assert_eq!(said.missing.len(), 10);
+    let readiness = decide(&facts);
+    assert_eq!(readiness.reason, Reason::NoServers);
+    assert_eq!(readiness.missing.len(), 10);
     assert!(
-        said.line
+        readiness
+            .line
             .contains("known servers: s1 (192.0.2.1:8300, failed), s2")
     );
-    assert!(said.line.ends_with("s8 (192.0.2.8:8300, failed), 2 more"));
+    assert!(
+        readiness
+            .line
+            .ends_with("s8 (192.0.2.8:8300, failed), 2 more")
+    );
 }

@@ -33,7 +33,7 @@ fn longer_probe_interval_delays_detection() {
     };
     let mut world = World::new();
     for number in 1..=5 {
-        world.start_with(says(&format!("s{number}"), number), tuning);
+        world.start_with(announcement_of(&format!("s{number}"), number), tuning);
         world.exchange(addr(number), addr(1)).unwrap();
     }
     world.pass(Duration::from_secs(20));
@@ -88,7 +88,7 @@ fn verdict_about_an_older_incarnation_is_ignored() {
     world.pass(Duration::from_secs(2));
     let now = world.now;
     let machine = world.machines.get_mut(&addr(2)).unwrap();
-    let mut stale = crate::wire::Record::alive(says("s3", 3), 0);
+    let mut stale = crate::wire::Record::alive(announcement_of("s3", 3), 0);
     stale.state = State::Down;
     machine
         .with_table(now, |it| it.apply_record(stale))
@@ -106,7 +106,7 @@ fn failed_member_is_removed_after_retention() {
             failed_kept: kept,
             ..Tuning::default()
         };
-        world.start_with(says(&format!("s{number}"), number), tuning);
+        world.start_with(announcement_of(&format!("s{number}"), number), tuning);
         if number > 1 {
             world.exchange(addr(number), addr(1)).unwrap();
         }
@@ -123,7 +123,7 @@ fn failed_member_is_removed_after_retention() {
 fn idle_cluster_sends_few_datagrams() {
     let mut world = World::new();
     for number in 1..=5 {
-        world.start(says(&format!("s{number}"), number));
+        world.start(announcement_of(&format!("s{number}"), number));
     }
     // Probes begin at the join, out of step with the tick.
     world.pass(Duration::from_millis(300));
@@ -224,7 +224,7 @@ fn member_that_rejoins_learns_at_once_what_it_has_missed() {
         ..Tuning::default()
     };
     for number in 1..=5 {
-        world.start_with(says(&format!("s{number}"), number), tuning);
+        world.start_with(announcement_of(&format!("s{number}"), number), tuning);
         world.exchange(addr(number), addr(1)).unwrap();
     }
     world.pass(Duration::from_secs(5));
@@ -237,7 +237,7 @@ fn member_that_rejoins_learns_at_once_what_it_has_missed() {
     let news = world.machines[&addr(1)].own();
     let has_learnt = |world: &World| {
         let list = &world.machines[&addr(5)].table.list;
-        list.get(news.node_id).unwrap().says == news
+        list.get(news.node_id).unwrap().info == news
     };
     assert!(world.until(Duration::from_secs(3), has_learnt).is_some());
 }

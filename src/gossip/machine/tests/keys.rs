@@ -14,8 +14,8 @@ const WHILE: Duration = Duration::from_secs(10);
 fn three() -> World {
     let mut world = World::new();
     for number in 1..=3 {
-        let says = says(&format!("s{number}"), number);
-        world.start_behind(Encryption::new(Some(keys(1, &[]))), says);
+        let info = announcement_of(&format!("s{number}"), number);
+        world.start_behind(Encryption::new(Some(keys(1, &[]))), info);
         if number > 1 {
             world.exchange(addr(number), addr(1)).unwrap();
         }
@@ -58,14 +58,14 @@ fn key_rotation_in_three_rounds_loses_no_datagram() {
 fn removed_server_with_a_retired_key_meets_the_new_one() {
     let mut world = World::new();
     for number in 1..=2 {
-        let mut says = says(&format!("s{number}"), number);
-        says.role = Role::Server(ServerRole {
+        let mut info = announcement_of(&format!("s{number}"), number);
+        info.role = Role::Server(ServerRole {
             raft_id: RaftId::new(number.into()),
             rpc_addr: addr(number),
             expect: None,
             bootstrap: false,
         });
-        world.start_behind(Encryption::new(Some(keys(1, &[]))), says);
+        world.start_behind(Encryption::new(Some(keys(1, &[]))), info);
     }
     world.exchange(addr(2), addr(1)).unwrap();
     world.cut(1, 2);

@@ -18,7 +18,7 @@ use rand::RngExt;
 use super::*;
 use crate::ConflictKind;
 use crate::call::Partner;
-use crate::testing::says;
+use crate::testing::announcement_of;
 use crate::wire::{Broadcast, Message};
 
 /// A handler for the answer to a push/pull.
@@ -41,7 +41,7 @@ struct World {
 }
 
 fn addr(number: u16) -> SocketAddr {
-    says("x", number).gossip_addr
+    announcement_of("x", number).gossip_addr
 }
 
 impl World {
@@ -64,7 +64,7 @@ impl World {
     fn of(count: u16) -> Self {
         let mut world = Self::new();
         for number in 1..=count {
-            world.start(says(&format!("s{number}"), number));
+            world.start(announcement_of(&format!("s{number}"), number));
             if number > 1 {
                 world.exchange(addr(number), addr(1)).unwrap();
             }
@@ -112,7 +112,7 @@ impl World {
         let table = &self.machines[&addr(number)].table;
         let members = table.list.members().into_iter();
         members
-            .map(|m| (m.says.name.to_string(), m.status))
+            .map(|m| (m.info.name.to_string(), m.status))
             .collect()
     }
 

@@ -5,7 +5,7 @@ use crate::wire::swim;
 
 #[test]
 fn ping_of_an_unknown_agent_is_answered_only_if_it_names_this_process() {
-    let identity = |number| Identity::of(&says("s", number), 0);
+    let identity = |number| Identity::of(&announcement_of("s", number), 0);
     let mut world = World::of(1);
     let machine = world.machines.get_mut(&addr(1)).unwrap();
     let mut former = identity(1);

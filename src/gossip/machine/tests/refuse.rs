@@ -8,7 +8,7 @@ use crate::wire::{MemberList, Record};
 fn of_cluster(name: &str, number: u16, n: u128) -> Announcement {
     Announcement {
         cluster: Some(ClusterId::random(n << 80)),
-        ..says(name, number)
+        ..announcement_of(name, number)
     }
 }
 
@@ -16,9 +16,9 @@ fn heard_of(world: &mut World, number: u16) -> BTreeSet<ClusterId> {
     world.step(number, Machine::heard_of)
 }
 
-fn list(says: Announcement) -> MemberList {
+fn list(info: Announcement) -> MemberList {
     let from = Record {
-        says: Arc::new(says),
+        info: Arc::new(info),
         ..record("x", 1)
     };
     let others = Vec::new();
@@ -100,7 +100,7 @@ fn foreign_datagram_is_rejected_and_sender_identified() {
 fn datagram_for_previous_address_owner_causes_no_ambiguity() {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
-    world.start(says("z", 5));
+    world.start(announcement_of("z", 5));
     world.exchange(addr(5), addr(1)).unwrap();
     let foreign = ClusterId::random(2 << 80);
     let datagram = Encryption::new(None).wrap(Some(foreign), b"x").unwrap();
@@ -116,7 +116,7 @@ fn datagram_for_previous_address_owner_causes_no_ambiguity() {
 fn reserved() -> World {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
-    world.start(says("z", 5));
+    world.start(announcement_of("z", 5));
     world.step(5, |machine, _| machine.admission.start_deferring());
     world
 }
@@ -124,7 +124,7 @@ fn reserved() -> World {
 #[test]
 fn blank_agent_queries_its_sources_before_callers() {
     let mut world = reserved();
-    world.start(says("new", 6));
+    world.start(announcement_of("new", 6));
     world.exchange(addr(6), addr(9)).unwrap();
     // Neither a member of cluster 2 nor a blank agent that joined one can add it to that cluster.
     for caller in [6, 9] {
@@ -164,8 +164,8 @@ fn deferred_callers_are_limited_per_cluster_and_in_total() {
     let mut world = reserved();
     for n in 2..9 {
         for name in ["a", "b"] {
-            let says = of_cluster(name, u16::try_from(n).unwrap() + 20, n);
-            let answer = world.step(5, |machine, now| machine.answer(now, list(says)));
+            let info = of_cluster(name, u16::try_from(n).unwrap() + 20, n);
+            let answer = world.step(5, |machine, now| machine.answer(now, list(info)));
             assert_eq!(answer, Message::Deferred);
         }
     }
@@ -185,8 +185,8 @@ fn blank_agent_accepts_caller_after_sources_finish() {
 fn blank_agent_rejected_by_second_cluster_is_ambiguous() {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
-    world.start(says("new", 6));
-    world.start(says("z", 5));
+    world.start(announcement_of("new", 6));
+    world.start(announcement_of("z", 5));
     world.exchange(addr(6), addr(9)).unwrap();
     world.exchange(addr(6), addr(5)).unwrap();
     assert_eq!(world.status(5, "f"), Some(MemberStatus::Alive));
@@ -199,7 +199,7 @@ fn ambiguous_agent_is_rejected_by_both_clusters() {
     for first in [1, 9] {
         let mut world = alone();
         world.start(of_cluster("f", 9, 2));
-        world.start(says("z", 5));
+        world.start(announcement_of("z", 5));
         world.exchange(addr(5), addr(first)).unwrap();
         let second = if first == 1 { 9 } else { 1 };
         assert!(world.exchange(addr(5), addr(second)).is_err());
@@ -212,7 +212,7 @@ fn ambiguous_agent_is_rejected_by_both_clusters() {
             assert_ne!(world.status(number, "z"), Some(MemberStatus::Alive));
         }
         // A newcomer is not drawn into it.
-        world.start(says("new", 6));
+        world.start(announcement_of("new", 6));
         world.exchange(addr(6), addr(1)).unwrap();
         assert!(world.exchange(addr(6), addr(5)).is_err());
         world.pass(Duration::from_secs(30));
@@ -226,25 +226,25 @@ fn restarted_agent_checks_original_address_before_copy() {
     for is_original_there in [true, false] {
         let mut world = World::new();
         if is_original_there {
-            world.start(says("n1", 1));
+            world.start(announcement_of("n1", 1));
         }
         let copy = Announcement {
-            generation: says("n1", 1).generation + 1,
+            generation: announcement_of("n1", 1).generation + 1,
             gossip_addr: addr(9),
-            ..says("n1", 1)
+            ..announcement_of("n1", 1)
         };
         world.start(copy);
-        world.start(says("n2", 2));
-        let homes = [(says("n1", 1).node_id, addr(1))];
+        world.start(announcement_of("n2", 2));
+        let homes = [(announcement_of("n1", 1).node_id, addr(1))];
         world.step(2, |machine, _| {
             machine.table.claims.remember_old_addresses(&homes);
         });
         drop(world.exchange(addr(9), addr(2)));
         world.deliver();
         let table = &world.machines[&addr(2)].table;
-        let known = table.list.get(says("n1", 1).node_id).unwrap();
+        let known = table.list.get(announcement_of("n1", 1).node_id).unwrap();
         let expected = if is_original_there { 1 } else { 9 };
-        assert_eq!(known.says.gossip_addr, addr(expected));
+        assert_eq!(known.info.gossip_addr, addr(expected));
     }
 }
 
@@ -252,8 +252,8 @@ fn restarted_agent_checks_original_address_before_copy() {
 fn agents_joining_different_clusters_drop_each_other() {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
-    world.start(says("a", 5));
-    world.start(says("b", 6));
+    world.start(announcement_of("a", 5));
+    world.start(announcement_of("b", 6));
     world.exchange(addr(5), addr(6)).unwrap();
     // Drop messages until both have joined their clusters, or each would learn of the other
     // cluster.
@@ -265,7 +265,7 @@ fn agents_joining_different_clusters_drop_each_other() {
     for (number, n) in [(5, 1_u128), (6, 2)] {
         let cluster = Some(ClusterId::random(n << 80));
         let entered = world.step(number, |machine, now| {
-            machine.announce(now, |says| says.cluster = cluster)
+            machine.announce(now, |info| info.cluster = cluster)
         });
         entered.unwrap();
     }
@@ -283,7 +283,7 @@ fn agents_joining_different_clusters_drop_each_other() {
 #[test]
 fn blank_caller_does_not_pull_agent_into_its_cluster() {
     let mut world = reserved();
-    world.start(says("new", 6));
+    world.start(announcement_of("new", 6));
     world.exchange(addr(6), addr(5)).unwrap();
     world.exchange(addr(6), addr(9)).unwrap();
     world.pass(Duration::from_mins(1));
@@ -302,8 +302,8 @@ fn name_conflict_proves_to_a_blank_agent_that_the_cluster_exists() {
     for is_caller in [true, false] {
         let mut world = alone();
         let same_name = Announcement {
-            name: says("s1", 1).name,
-            ..says("z", 5)
+            name: announcement_of("s1", 1).name,
+            ..announcement_of("z", 5)
         };
         world.start(same_name);
         let (from, to) = if is_caller { (5, 1) } else { (1, 5) };
@@ -321,7 +321,7 @@ fn other_datacenter_is_not_counted_as_cluster() {
         ..of_cluster("f", 9, 2)
     };
     world.start(far);
-    world.start(says("z", 5));
+    world.start(announcement_of("z", 5));
     world.exchange(addr(9), addr(5)).unwrap_err();
     assert!(heard_of(&mut world, 5).is_empty());
     world.exchange(addr(5), addr(1)).unwrap();
@@ -330,11 +330,11 @@ fn other_datacenter_is_not_counted_as_cluster() {
 #[test]
 fn joining_cluster_drops_members_of_other_cluster() {
     let mut world = alone();
-    world.start(says("z", 5));
+    world.start(announcement_of("z", 5));
     world.exchange(addr(5), addr(1)).unwrap();
     let other = Some(ClusterId::random(2 << 80));
     let entered = world.step(5, |machine, now| {
-        machine.announce(now, |says| says.cluster = other)
+        machine.announce(now, |info| info.cluster = other)
     });
     entered.unwrap();
     assert_eq!(world.members(5).into_keys().collect::<Vec<_>>(), ["z"]);
@@ -346,8 +346,8 @@ fn joining_cluster_drops_members_of_other_cluster() {
 #[test]
 fn deferred_member_still_reveals_its_cluster() {
     let mut world = World::new();
-    world.start(says("z", 5));
-    let homes = [(says("s1", 1).node_id, addr(7))];
+    world.start(announcement_of("z", 5));
+    let homes = [(announcement_of("s1", 1).node_id, addr(7))];
     let told = world.step(5, |machine, now| {
         machine.table.claims.remember_old_addresses(&homes);
         machine.answer(now, list(of_cluster("s1", 1, 1)));

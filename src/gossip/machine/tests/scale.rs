@@ -26,7 +26,7 @@ fn calm(running: u16, count: u16) -> World {
         2..=running
     } {
         let random = (StdRng::seed_from_u64(n.into()), now);
-        let own = says(&format!("s{n}"), n);
+        let own = announcement_of(&format!("s{n}"), n);
         let mut machine =
             Machine::new(own, Encryption::new(None), Tuning::default(), random).unwrap();
         machine.with_table(now, |table| {
@@ -43,7 +43,7 @@ fn calm(running: u16, count: u16) -> World {
 fn new_agent_does_not_gossip_what_its_join_taught_it() {
     for count in [30, 3_000] {
         let mut world = World::new();
-        world.start(says("new", 9_999));
+        world.start(announcement_of("new", 9_999));
         let machine = world.machines.get_mut(&addr(9_999)).unwrap();
         let answer = Message::List(Box::new(list(count)));
         machine
@@ -58,7 +58,7 @@ fn new_agent_does_not_gossip_what_its_join_taught_it() {
 fn bytes_per_agent_for_one_join_grow_at_most_with_the_logarithm() {
     let [small, large] = [32, 256].map(|count| {
         let mut world = calm(count, count);
-        world.start(says("new", 9_999));
+        world.start(announcement_of("new", 9_999));
         world.exchange(addr(9_999), addr(1)).unwrap();
         // Until the first probes, every datagram is about the join.
         world.pass(Duration::from_millis(900));
@@ -75,7 +75,7 @@ fn burst_of_joins_is_relayed_in_few_datagrams_and_completed_by_lists() {
     let (before, after) = (70, 140);
     let mut world = calm(before, before);
     for n in before + 1..=after {
-        world.start(says(&format!("s{n}"), n));
+        world.start(announcement_of(&format!("s{n}"), n));
         world.exchange(addr(n), addr(1)).unwrap();
         world.pass(Duration::from_millis(30));
     }
@@ -108,7 +108,7 @@ fn work_for_one_change_does_not_grow_with_the_cluster() {
         let times = (20_000..20_030_u16).map(|n| {
             let began = std::time::Instant::now();
             let now = now + Duration::from_secs((n - 20_000).into());
-            let new = says(&format!("s{n}"), n);
+            let new = announcement_of(&format!("s{n}"), n);
             let identity = Identity::of(&new, 0);
             machine.with_table(now, |it| it.apply(new, 0)).unwrap();
             machine.with_table(now, |it| it.mark_down(&identity));
@@ -150,18 +150,18 @@ fn clients_that_are_long_dead_travel_only_to_servers() {
     });
     let server = |name, n| Announcement {
         role: role.clone(),
-        ..says(name, n)
+        ..announcement_of(name, n)
     };
     let mut world = World::of(1);
-    for (says, down_for_s) in [
-        (says("old", 2), 7_200),
-        (says("recent", 3), 60),
+    for (info, down_for_s) in [
+        (announcement_of("old", 2), 7_200),
+        (announcement_of("recent", 3), 60),
         (server("voter", 4), 7_200),
     ] {
         let dead = Record {
             state: State::Down,
             down_for_s,
-            ..Record::alive(says, 0)
+            ..Record::alive(info, 0)
         };
         world
             .step(1, |it, now| {
@@ -169,7 +169,10 @@ fn clients_that_are_long_dead_travel_only_to_servers() {
             })
             .unwrap();
     }
-    for (joiner, knows_old) in [(says("client", 5), false), (server("server", 6), true)] {
+    for (joiner, knows_old) in [
+        (announcement_of("client", 5), false),
+        (server("server", 6), true),
+    ] {
         let number = joiner.gossip_addr.port();
         world.start(joiner);
         world.exchange(addr(number), addr(1)).unwrap();

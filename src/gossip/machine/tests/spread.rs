@@ -18,7 +18,7 @@ fn three_agents_converge_in_one_round() {
 fn fifty_agents_converge_within_250_ms() {
     let mut world = World::new();
     for number in 1..=50 {
-        world.start(says(&format!("s{number}"), number));
+        world.start(announcement_of(&format!("s{number}"), number));
     }
     for number in 2..=50 {
         world.exchange(addr(number), addr(1)).unwrap();
@@ -36,7 +36,7 @@ fn changed_announcement_reaches_fifty_within_half_a_second() {
     world.pass(Duration::from_secs(10));
     world
         .step(50, |machine, now| {
-            machine.announce(now, |says| says.build = String::from("0.2.0"))
+            machine.announce(now, |info| info.build = String::from("0.2.0"))
         })
         .unwrap();
     let heard = |world: &World| {
@@ -45,7 +45,7 @@ fn changed_announcement_reaches_fifty_within_half_a_second() {
             table
                 .list
                 .get(NodeId::new(50))
-                .is_some_and(|entry| entry.says.build == "0.2.0")
+                .is_some_and(|entry| entry.info.build == "0.2.0")
         })
     };
     let spread = world.until(Duration::from_mins(1), heard);
@@ -59,7 +59,7 @@ fn unchanged_announcement_is_not_broadcast() {
     let version = world.machines[&addr(1)].own().version;
     world
         .step(1, |machine, now| {
-            machine.announce(now, |says| says.generation = 5)
+            machine.announce(now, |info| info.generation = 5)
         })
         .unwrap();
     let machine = &world.machines[&addr(1)];
@@ -77,14 +77,14 @@ fn push_pull_repairs_lost_datagrams() {
     world.loss_percent = 100;
     world
         .step(3, |machine, now| {
-            machine.announce(now, |says| says.build = String::from("0.2.0"))
+            machine.announce(now, |info| info.build = String::from("0.2.0"))
         })
         .unwrap();
     let heard = |world: &World| {
         [1, 2].iter().all(|n| {
             let table = &world.machines[&addr(*n)].table;
             let entry = table.list.get(NodeId::new(3));
-            entry.is_some_and(|entry| entry.says.build == "0.2.0")
+            entry.is_some_and(|entry| entry.info.build == "0.2.0")
         })
     };
     assert!(world.until(Duration::from_mins(2), heard).is_some());
@@ -94,7 +94,7 @@ fn push_pull_repairs_lost_datagrams() {
 fn missed_announcement_is_requested() {
     let mut world = World::new();
     for number in 1..=3 {
-        world.start(says(&format!("s{number}"), number));
+        world.start(announcement_of(&format!("s{number}"), number));
     }
     world.exchange(addr(2), addr(1)).unwrap();
     // The third agent joins while all datagrams to the second are lost.
@@ -127,7 +127,7 @@ fn blank_agents_do_not_bridge_clusters() {
     ] {
         world.start(Announcement {
             cluster: cluster.map(|n: u128| ClusterId::random(n << 80)),
-            ..says(name, number)
+            ..announcement_of(name, number)
         });
     }
     for (from, to) in [(2, 1), (3, 1), (4, 5), (6, 5)] {
@@ -138,7 +138,7 @@ fn blank_agents_do_not_bridge_clusters() {
     for (number, name, n, to) in [(7, "x3", 1, 1), (8, "y3", 2, 5)] {
         world.start(Announcement {
             cluster: Some(ClusterId::random(n << 80)),
-            ..says(name, number)
+            ..announcement_of(name, number)
         });
         world.exchange(addr(number), addr(to)).unwrap();
     }
@@ -170,7 +170,7 @@ fn ambiguous_agent_shares_no_members() {
     ] {
         world.start(Announcement {
             cluster: cluster.map(|n: u128| ClusterId::random(n << 80)),
-            ..says(name, number)
+            ..announcement_of(name, number)
         });
     }
     world.exchange(addr(2), addr(1)).unwrap();
@@ -192,7 +192,7 @@ fn members_adopt_new_cluster_id_without_conflict() {
     for number in 1..=3 {
         world
             .step(number, |machine, now| {
-                machine.announce(now, |says| says.cluster = cluster)
+                machine.announce(now, |info| info.cluster = cluster)
             })
             .unwrap();
         world.pass(Duration::from_secs(1));
@@ -221,7 +221,7 @@ fn lists_are_exchanged_about_every_half_minute() {
 fn backlog_after(state: State) -> usize {
     let mut world = World::new();
     for number in [1, 2] {
-        world.start(says(&format!("s{number}"), number));
+        world.start(announcement_of(&format!("s{number}"), number));
     }
     let question = world.machines.get_mut(&addr(2)).unwrap().list();
     let Message::List(mut list) = Message::parse(&question.unwrap().encode()).unwrap() else {

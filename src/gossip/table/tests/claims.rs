@@ -6,8 +6,8 @@ use super::*;
 fn elsewhere() -> Announcement {
     Announcement {
         generation: 101,
-        gossip_addr: says("a", 7).gossip_addr,
-        ..says("a", 2)
+        gossip_addr: announcement_of("a", 7).gossip_addr,
+        ..announcement_of("a", 2)
     }
 }
 
@@ -15,8 +15,8 @@ fn elsewhere() -> Announcement {
 /// granted.
 fn is_granted(claimed_ms: &[u64], down_ms: u64) -> bool {
     let start = Instant::now();
-    let mut table = table_of(says("own", 1), start);
-    table.apply(says("a", 2), 0).unwrap();
+    let mut table = table_of(announcement_of("own", 1), start);
+    table.apply(announcement_of("a", 2), 0).unwrap();
     for ms in claimed_ms {
         table.set_now(start + Duration::from_millis(*ms));
         assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old), "it waits");
@@ -25,7 +25,7 @@ fn is_granted(claimed_ms: &[u64], down_ms: u64) -> bool {
     down(&mut table, 2);
     let granted = table.take_pending().spread;
     let now = table.list.get(NodeId::new(2)).unwrap();
-    let is_there = now.says.gossip_addr == elsewhere().gossip_addr;
+    let is_there = now.info.gossip_addr == elsewhere().gossip_addr;
     assert_eq!(granted, vec![NodeId::new(2); usize::from(is_there)]);
     let expected = if is_there {
         MemberStatus::Alive
@@ -51,8 +51,8 @@ fn claim_expires_after_ten_seconds() {
 #[test]
 fn repeated_claim_succeeds_after_member_fails() {
     let start = Instant::now();
-    let mut table = table_of(says("own", 1), start);
-    table.apply(says("a", 2), 0).unwrap();
+    let mut table = table_of(announcement_of("own", 1), start);
+    table.apply(announcement_of("a", 2), 0).unwrap();
     table.apply(elsewhere(), 0).unwrap();
     table.set_now(start + Duration::from_secs(11));
     down(&mut table, 2);
@@ -63,10 +63,10 @@ fn repeated_claim_succeeds_after_member_fails() {
 
 /// A table of an agent that was just started and knew member 2 at its address.
 fn with_a_home(start: Instant) -> Table {
-    let mut table = table_of(says("own", 1), start);
+    let mut table = table_of(announcement_of("own", 1), start);
     table
         .claims
-        .remember_old_addresses(&[(NodeId::new(2), says("a", 2).gossip_addr)]);
+        .remember_old_addresses(&[(NodeId::new(2), announcement_of("a", 2).gossip_addr)]);
     table
 }
 
@@ -76,7 +76,7 @@ fn moved_agent_waits_for_check_of_old_address() {
     for _ in 0..2 {
         assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old), "it waits");
     }
-    let home = Call::CheckOldAddress(says("a", 2).gossip_addr, NodeId::new(2));
+    let home = Call::CheckOldAddress(announcement_of("a", 2).gossip_addr, NodeId::new(2));
     assert_eq!(table.take_pending().calls, vec![home]);
     assert_eq!(status(&table, 2), None);
     table.forget_old_address(NodeId::new(2));
@@ -88,10 +88,10 @@ fn moved_agent_waits_for_check_of_old_address() {
 fn agent_at_stored_address_keeps_its_node_id() {
     let mut table = with_a_home(Instant::now());
     assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old));
-    assert_eq!(table.apply(says("a", 2), 0), Ok(Update::New));
+    assert_eq!(table.apply(announcement_of("a", 2), 0), Ok(Update::New));
     table.forget_old_address(NodeId::new(2));
     let known = table.list.get(NodeId::new(2)).unwrap();
-    assert_eq!(known.says.gossip_addr, says("a", 2).gossip_addr);
+    assert_eq!(known.info.gossip_addr, announcement_of("a", 2).gossip_addr);
     assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old), "a claim");
 }
 
@@ -107,17 +107,17 @@ fn check_of_old_address_times_out() {
 #[test]
 fn old_address_of_a_server_is_probed_once_when_its_claim_has_waited() {
     let start = Instant::now();
-    let server = |says: Announcement| Announcement {
+    let server = |info: Announcement| Announcement {
         role: Role::Server(ServerRole {
             raft_id: RaftId::new(2),
-            rpc_addr: says.gossip_addr,
+            rpc_addr: info.gossip_addr,
             expect: None,
             bootstrap: false,
         }),
-        ..says
+        ..info
     };
-    let mut table = table_of(says("own", 1), start);
-    table.apply(server(says("a", 2)), 0).unwrap();
+    let mut table = table_of(announcement_of("own", 1), start);
+    table.apply(server(announcement_of("a", 2)), 0).unwrap();
     let probed = [0, 2, 3, 4, 9].map(|second| {
         let now = start + Duration::from_secs(second);
         table.set_now(now);

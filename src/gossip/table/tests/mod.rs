@@ -14,17 +14,17 @@ use super::entry::LEFT_KEPT;
 use super::*;
 use crate::conflict::ConflictKind;
 use crate::identity::Life;
-use crate::testing::{record, says};
+use crate::testing::{announcement_of, record};
 
 /// Differs from `LEFT_KEPT`, so that tests can tell the two timeouts apart.
 const FAILED_KEPT: Duration = Duration::from_hours(72);
 
 fn table() -> Table {
-    table_of(says("own", 1), Instant::now())
+    table_of(announcement_of("own", 1), Instant::now())
 }
 
-fn table_of(says: Announcement, now: Instant) -> Table {
-    Table::new(says, now, FAILED_KEPT)
+fn table_of(info: Announcement, now: Instant) -> Table {
+    Table::new(info, now, FAILED_KEPT)
 }
 
 fn cluster(n: u128) -> Option<ClusterId> {
@@ -62,7 +62,7 @@ fn only_newer_announcement_is_applied() {
     let announcement = |generation, version| Announcement {
         generation,
         version,
-        ..says("a", 2)
+        ..announcement_of("a", 2)
     };
     let rows = [
         (announcement(100, 1), Update::New),
@@ -94,7 +94,7 @@ fn detector_state_and_intent_determine_status() {
     ];
     for (state, meant, expected) in rows {
         let mut table = table();
-        table.apply(says("a", 2), 0).unwrap();
+        table.apply(announcement_of("a", 2), 0).unwrap();
         if let Some(meant) = meant {
             table.apply_intent(intent(2, (100, 0), meant));
         }
@@ -110,11 +110,11 @@ fn detector_state_and_intent_determine_status() {
 #[test]
 fn intent_expires_with_its_generation() {
     let mut table = table();
-    table.apply(says("a", 2), 0).unwrap();
+    table.apply(announcement_of("a", 2), 0).unwrap();
     table.apply_intent(intent(2, (100, 0), IntentKind::Leave));
     down(&mut table, 2);
     assert_eq!(status(&table, 2), Some(MemberStatus::Left));
-    let renewed = Identity::of(&says("a", 2), 1);
+    let renewed = Identity::of(&announcement_of("a", 2), 1);
     table.observe(&renewed, 0, State::Alive);
     assert_eq!(status(&table, 2), Some(MemberStatus::Alive));
     table.observe(&renewed, 0, State::Down);
@@ -124,12 +124,12 @@ fn intent_expires_with_its_generation() {
 #[test]
 fn intent_before_its_announcement_is_kept() {
     let mut table = table();
-    table.apply(says("a", 2), 0).unwrap();
+    table.apply(announcement_of("a", 2), 0).unwrap();
     let early = intent(2, (101, 0), IntentKind::Leave);
     assert_eq!(table.apply_intent(early), Update::New);
     let next = Announcement {
         generation: 101,
-        ..says("a", 2)
+        ..announcement_of("a", 2)
     };
     table.apply(next, 0).unwrap();
     assert_eq!(status(&table, 2), Some(MemberStatus::Leaving));
@@ -138,30 +138,32 @@ fn intent_before_its_announcement_is_kept() {
 #[test]
 fn detector_knows_only_admitted_identities() {
     let mut table = table();
-    table.apply(says("a", 2), 0).unwrap();
+    table.apply(announcement_of("a", 2), 0).unwrap();
     let other = Announcement {
         datacenter: "dc2".parse().unwrap(),
-        ..says("b", 3)
+        ..announcement_of("b", 3)
     };
     assert_eq!(kind(table.apply(other, 0)), Some(ConflictKind::Datacenter));
     assert_eq!(table.list.size(), 2);
     assert!(
-        table.list.contains(&Identity::of(&says("a", 2), 3)),
+        table
+            .list
+            .contains(&Identity::of(&announcement_of("a", 2), 3)),
         "renewed"
     );
     let strangers = [
-        Identity::of(&says("b", 3), 0),
+        Identity::of(&announcement_of("b", 3), 0),
         Identity::of(
             &Announcement {
                 generation: 101,
-                ..says("a", 2)
+                ..announcement_of("a", 2)
             },
             0,
         ),
         Identity::of(
             &Announcement {
                 gossip_addr: "127.0.0.9:9".parse().unwrap(),
-                ..says("a", 2)
+                ..announcement_of("a", 2)
             },
             0,
         ),
@@ -175,8 +177,8 @@ fn detector_knows_only_admitted_identities() {
 fn failed_and_left_members_expire() {
     for (leaves, kept) in [(false, FAILED_KEPT), (true, LEFT_KEPT)] {
         let start = Instant::now();
-        let mut table = table_of(says("own", 1), start);
-        table.apply(says("a", 2), 0).unwrap();
+        let mut table = table_of(announcement_of("own", 1), start);
+        table.apply(announcement_of("a", 2), 0).unwrap();
         if leaves {
             table.apply_intent(intent(2, (100, 0), IntentKind::Leave));
         }
@@ -191,10 +193,10 @@ fn failed_and_left_members_expire() {
         assert_eq!(table.list.members().len(), 1);
 
         // An agent that learns of the member late neither restarts its timeout nor revives it.
-        let mut other = table_of(says("other", 9), start);
+        let mut other = table_of(announcement_of("other", 9), start);
         let record = told
             .into_iter()
-            .find(|l| l.says.name.as_str() == "a")
+            .find(|l| l.info.name.as_str() == "a")
             .unwrap();
         other.apply_record(record.clone()).unwrap();
         other.set_now(start + second);
@@ -213,7 +215,7 @@ fn failed_and_left_members_expire() {
 fn force_leave_shows_once_the_member_is_down() {
     for (prune, becomes) in [(false, Some(MemberStatus::Left)), (true, None)] {
         let mut table = table();
-        table.apply(says("a", 2), 0).unwrap();
+        table.apply(announcement_of("a", 2), 0).unwrap();
         assert!(!table.force_leave("b", prune), "unknown name");
         assert!(table.force_leave("A", prune));
         assert_eq!(table.take_pending().spread, [NodeId::new(2)]);
@@ -229,7 +231,7 @@ fn force_leave_shows_once_the_member_is_down() {
             kind
         );
         let shown = table.list.members();
-        let shown = shown.iter().find(|member| member.says.name.as_str() == "a");
+        let shown = shown.iter().find(|member| member.info.name.as_str() == "a");
         assert_eq!(shown.map(|member| member.status), becomes);
     }
 }
@@ -237,16 +239,16 @@ fn force_leave_shows_once_the_member_is_down() {
 #[test]
 fn exchanging_record_does_not_extend_retention() {
     let start = Instant::now();
-    let mut table = table_of(says("own", 1), start);
-    table.apply(says("a", 2), 0).unwrap();
+    let mut table = table_of(announcement_of("own", 1), start);
+    table.apply(announcement_of("a", 2), 0).unwrap();
     down(&mut table, 2);
     // Just before the entry expires, other agents no longer add it.
     let now = start + FAILED_KEPT - Duration::from_millis(10);
     table.set_now(now);
     let told = table
         .records()
-        .find(|record| record.says.name.as_str() == "a");
-    let mut other = table_of(says("other", 9), now);
+        .find(|record| record.info.name.as_str() == "a");
+    let mut other = table_of(announcement_of("other", 9), now);
     assert_eq!(other.apply_record(told.unwrap()), Ok(Update::Old));
     assert_eq!(other.list.members().len(), 1);
 }
@@ -311,10 +313,10 @@ fn foreign_intent_about_local_agent_is_refuted() {
 fn list_is_sorted_by_name() {
     let mut table = table();
     for (name, number) in [("z", 2), ("b", 3), ("c", 4)] {
-        table.apply(says(name, number), 0).unwrap();
+        table.apply(announcement_of(name, number), 0).unwrap();
     }
     let members = table.list.members();
-    let names: Vec<&str> = members.iter().map(|m| m.says.name.as_str()).collect();
+    let names: Vec<&str> = members.iter().map(|m| m.info.name.as_str()).collect();
     assert_eq!(names, ["b", "c", "own", "z"]);
 }
 
@@ -323,14 +325,14 @@ fn only_latest_diskless_client_is_listed() {
     let mut table = table();
     let life = |node_id: u16| Announcement {
         generation: 100 + u64::from(node_id),
-        ..says("pod", node_id)
+        ..announcement_of("pod", node_id)
     };
     let shown = |table: &Table| -> Vec<(NodeId, MemberStatus)> {
         let all = table.list.members();
         let pods = all
             .iter()
-            .filter(|member| member.says.name.as_str() == "pod");
-        pods.map(|member| (member.says.node_id, member.status))
+            .filter(|member| member.info.name.as_str() == "pod");
+        pods.map(|member| (member.info.node_id, member.status))
             .collect()
     };
     for number in 2..=4 {
@@ -354,7 +356,7 @@ fn server_that_was_wiped_stays_in_the_list_under_its_old_id() {
         };
         let server = Announcement {
             role: Role::Server(role),
-            ..says("s1", node_id)
+            ..announcement_of("s1", node_id)
         };
         table.apply(server, 0).unwrap();
         if node_id == 2 {
@@ -374,7 +376,7 @@ fn reused_name_keeps_only_its_recent_holders_and_takes_no_old_one_back() {
         let holder = Announcement {
             node_id: NodeId::new(n.into()),
             generation: n.into(),
-            ..says("web", 2)
+            ..announcement_of("web", 2)
         };
         table.apply(holder, 0).unwrap();
         down(&mut table, n.into());

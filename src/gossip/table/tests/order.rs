@@ -10,7 +10,7 @@ fn any_announcement() -> impl Strategy<Value = Announcement> {
         generation,
         version,
         build: format!("{generation}.{version}"),
-        ..says(&format!("s{number}"), number)
+        ..announcement_of(&format!("s{number}"), number)
     })
 }
 
@@ -46,9 +46,9 @@ proptest! {
             drop(table.apply(renamed, 0));
         }
         for name in ["a", "b", "c"] {
-            let id = |entry: &Entry| entry.says.node_id;
-            let listed = table.list.iter().filter(|entry| entry.says.name.as_str() == name);
-            let indexed: Vec<_> = table.list.same_name(&says(name, 99)).map(id).collect();
+            let id = |entry: &Entry| entry.info.node_id;
+            let listed = table.list.iter().filter(|entry| entry.info.name.as_str() == name);
+            let indexed: Vec<_> = table.list.same_name(&announcement_of(name, 99)).map(id).collect();
             prop_assert_eq!(&indexed, &listed.map(id).collect::<Vec<_>>());
             prop_assert!(indexed.len() <= 1, "two live members of one name");
         }

@@ -10,7 +10,7 @@ use super::*;
 
 fn change_at_random(table: &mut Table, rng: &mut StdRng) {
     let number = rng.random_range(2..400_u16);
-    let mut new = says(&format!("n{}", rng.random_range(0..300)), number);
+    let mut new = announcement_of(&format!("n{}", rng.random_range(0..300)), number);
     new.generation += rng.random_range(0..4_u64);
     if number % 50 == 0 {
         new.role = Role::Server(ServerRole {
@@ -46,7 +46,7 @@ fn roster_and_its_changes_follow_the_entries() {
         table.list.take_changed();
         let (roster, members) = (table.list.roster(), table.list.members());
         assert_eq!(*roster.sorted(), *members);
-        let servers = members.iter().filter(|it| it.says.server().is_some());
+        let servers = members.iter().filter(|it| it.info.server().is_some());
         assert!(roster.servers().iter().eq(servers));
         let failed = members
             .iter()
@@ -56,10 +56,10 @@ fn roster_and_its_changes_follow_the_entries() {
         assert_eq!(table.list.size(), up.count());
         for (old, new) in roster.changes_since(&seen) {
             assert_eq!(
-                old.and_then(|it| copy.remove(&it.says.node_id)).as_ref(),
+                old.and_then(|it| copy.remove(&it.info.node_id)).as_ref(),
                 old
             );
-            copy.extend(new.map(|it: &Member| (it.says.node_id, it.clone())));
+            copy.extend(new.map(|it: &Member| (it.info.node_id, it.clone())));
         }
         assert!(copy.values().eq(roster.iter()));
         seen = roster.clone();
@@ -72,7 +72,9 @@ fn oldest_failed_clients_are_forgotten_beyond_the_limit() {
     let last = u16::try_from(DOWN_MAX).unwrap() + 6;
     for number in 2..=last {
         table.set_now(start + Duration::from_secs(number.into()));
-        table.apply(says(&format!("n{number}"), number), 0).unwrap();
+        table
+            .apply(announcement_of(&format!("n{number}"), number), 0)
+            .unwrap();
         down(&mut table, number.into());
     }
     table.reap();

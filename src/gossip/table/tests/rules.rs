@@ -7,23 +7,23 @@ use crate::wire::swim::{Member, State};
 #[test]
 fn name_is_reusable_only_after_failure() {
     let mut table = table();
-    table.apply(says("a", 2), 0).unwrap();
+    table.apply(announcement_of("a", 2), 0).unwrap();
     assert_eq!(
-        kind(table.apply(says("A", 3), 0)),
+        kind(table.apply(announcement_of("A", 3), 0)),
         Some(ConflictKind::NodeName)
     );
     assert_eq!(
-        kind(table.apply(says("OWN", 3), 0)),
+        kind(table.apply(announcement_of("OWN", 3), 0)),
         Some(ConflictKind::NodeName)
     );
     down(&mut table, 2);
-    assert_eq!(table.apply(says("A", 3), 0), Ok(Update::New));
+    assert_eq!(table.apply(announcement_of("A", 3), 0), Ok(Update::New));
 }
 
 #[test]
 fn wiped_agent_takes_over_its_name_at_its_own_address_at_once() {
     let mut table = table();
-    let old = says("a", 2);
+    let old = announcement_of("a", 2);
     table.apply(old.clone(), 0).unwrap();
     table.take_pending();
     let new = Announcement {
@@ -37,7 +37,7 @@ fn wiped_agent_takes_over_its_name_at_its_own_address_at_once() {
     assert_eq!(table.take_pending().verdicts, told);
     let usurper = Announcement {
         node_id: NodeId::new(4),
-        ..says("own", 1)
+        ..announcement_of("own", 1)
     };
     assert_eq!(kind(table.apply(usurper, 0)), Some(ConflictKind::NodeName));
 }
@@ -50,7 +50,7 @@ fn down_record_does_not_affect_a_live_member_of_the_same_name() {
         table.take_pending();
         let mut old = record("a", 2);
         old.state = State::Down;
-        Arc::make_mut(&mut old.says).gossip_addr = says("a", port).gossip_addr;
+        Arc::make_mut(&mut old.info).gossip_addr = announcement_of("a", port).gossip_addr;
         table.apply_record(old).unwrap();
         assert_eq!(status(&table, 2), Some(MemberStatus::Failed));
         assert_eq!(status(&table, 3), Some(MemberStatus::Alive));
@@ -61,11 +61,11 @@ fn down_record_does_not_affect_a_live_member_of_the_same_name() {
 #[test]
 fn returning_to_reused_name_is_conflict() {
     let mut table = table();
-    table.apply(says("a", 2), 0).unwrap();
+    table.apply(announcement_of("a", 2), 0).unwrap();
     down(&mut table, 2);
-    table.apply(says("a", 3), 0).unwrap();
+    table.apply(announcement_of("a", 3), 0).unwrap();
     table.take_pending();
-    table.observe(&Identity::of(&says("a", 2), 1), 0, State::Alive);
+    table.observe(&Identity::of(&announcement_of("a", 2), 1), 0, State::Alive);
     let conflicts = table.take_pending().conflicts;
     assert_eq!(conflicts[0].kind, ConflictKind::NodeName);
 }
@@ -73,17 +73,17 @@ fn returning_to_reused_name_is_conflict() {
 #[test]
 fn live_node_id_keeps_its_name_and_a_dead_one_may_change_it() {
     let mut table = table();
-    table.apply(says("a", 2), 0).unwrap();
+    table.apply(announcement_of("a", 2), 0).unwrap();
     let renamed = Announcement {
         generation: 101,
-        ..says("b", 2)
+        ..announcement_of("b", 2)
     };
     let outcome = table.apply(renamed.clone(), 0);
     assert_eq!(kind(outcome), Some(ConflictKind::NodeId));
     down(&mut table, 2);
     assert_eq!(table.apply(renamed, 0), Ok(Update::New));
     assert_eq!(
-        table.apply(says("a", 3), 0),
+        table.apply(announcement_of("a", 3), 0),
         Ok(Update::New),
         "the old name is free"
     );
@@ -102,7 +102,7 @@ fn cluster_admission_depends_on_member_list() {
     for (own, known, theirs, expected) in rows {
         let announcement = |name, number, n| Announcement {
             cluster: cluster(n),
-            ..says(name, number)
+            ..announcement_of(name, number)
         };
         let mut table = table_of(announcement("own", 1, own), Instant::now());
         table.apply(announcement("a", 2, known), 0).unwrap();
@@ -117,7 +117,7 @@ fn only_member_of_a_cluster_may_change_to_another() {
     let announcement = |version, n| Announcement {
         cluster: cluster(n),
         version,
-        ..says("a", 2)
+        ..announcement_of("a", 2)
     };
     table.apply(announcement(1, 1), 0).unwrap();
     assert_eq!(table.list.cluster(), cluster(1));
@@ -131,7 +131,7 @@ fn failed_member_holds_its_cluster_and_one_that_left_does_not() {
     let mut table = table();
     let member = Announcement {
         cluster: cluster(1),
-        ..says("a", 2)
+        ..announcement_of("a", 2)
     };
     table.apply(member, 0).unwrap();
     down(&mut table, 2);
@@ -146,8 +146,8 @@ fn failed_member_holds_its_cluster_and_one_that_left_does_not() {
 fn announcement_of_local_id_is_old_or_conflict() {
     let announcement = |generation, port: u16| Announcement {
         generation,
-        gossip_addr: says("own", port).gossip_addr,
-        ..says("own", 1)
+        gossip_addr: announcement_of("own", port).gossip_addr,
+        ..announcement_of("own", 1)
     };
     let rows = [
         (announcement(100, 1), None),
@@ -160,18 +160,18 @@ fn announcement_of_local_id_is_old_or_conflict() {
         let label = (announcement.generation, announcement.gossip_addr);
         let mut table = table();
         assert_eq!(kind(table.apply(announcement, 0)), expected, "{label:?}");
-        assert_eq!(*table.list.members()[0].says, says("own", 1));
+        assert_eq!(*table.list.members()[0].info, announcement_of("own", 1));
     }
 }
 
 #[test]
 fn partner_with_older_generation_or_other_address_is_rejected() {
     let mut table = table();
-    table.apply(says("a", 2), 0).unwrap();
+    table.apply(announcement_of("a", 2), 0).unwrap();
     let announcement = |generation, port: u16| Announcement {
         generation,
-        gossip_addr: says("a", port).gossip_addr,
-        ..says("a", 2)
+        gossip_addr: announcement_of("a", port).gossip_addr,
+        ..announcement_of("a", 2)
     };
     let rows = [
         (announcement(100, 2), true),
@@ -189,16 +189,16 @@ fn partner_with_older_generation_or_other_address_is_rejected() {
             "{label:?}"
         );
     }
-    let own = says("own", 1);
+    let own = announcement_of("own", 1);
     assert!(admit_partner(&table.list, &own).is_err(), "own node id");
 }
 
 #[test]
 fn blank_partner_whose_list_holds_another_cluster_is_refused() {
     let member = |number: u16, n: u128| Record {
-        says: Arc::new(Announcement {
+        info: Arc::new(Announcement {
             cluster: cluster(n),
-            ..says(&format!("m{number}"), number)
+            ..announcement_of(&format!("m{number}"), number)
         }),
         ..record("x", number)
     };
@@ -232,19 +232,19 @@ fn blank_partner_whose_list_holds_another_cluster_is_refused() {
         let mut table = table_of(
             Announcement {
                 cluster: cluster(own),
-                ..says("own", 1)
+                ..announcement_of("own", 1)
             },
             Instant::now(),
         );
         let known = Announcement {
             generation: 200,
             cluster: cluster(own),
-            ..says("m5", 5)
+            ..announcement_of("m5", 5)
         };
         table.apply(known, 0).unwrap();
         let partner = Announcement {
             cluster: cluster(partner),
-            ..says("p", 2)
+            ..announcement_of("p", 2)
         };
         let verdict = admit_list(&table.list, &partner, &others);
         let label = format!("{own} {others:?}");
@@ -281,7 +281,7 @@ fn blank_agent_ignores_a_stray_or_earlier_cluster_unless_one_of_its_servers_is_a
         let member = Announcement {
             cluster: Some(cluster),
             role,
-            ..says("a", 2)
+            ..announcement_of("a", 2)
         };
         let found = table.list.disregards(&member, state);
         assert_eq!(found, is_disregarded, "{member:?} {state:?}");

@@ -110,34 +110,34 @@ impl Agreement {
         let own_id = gossip.own().node_id;
         let before = lock(&self.others).clone();
         let others: Vec<_> = other_servers(&members, own_id)
-            .map(|member| &*member.says)
+            .map(|member| &*member.info)
             .collect();
         let mut asking = Vec::new();
-        for says in &others {
+        for info in &others {
             let known = before
-                .get(&says.node_id)
-                .filter(|answer| answer.generation == says.generation);
+                .get(&info.node_id)
+                .filter(|answer| answer.generation == info.generation);
             asking.push(async move {
                 let known = known.map(|answer| answer.policy);
                 if known == Some(own.enforced) {
                     return known;
                 }
-                ask(says, pool).await.or(known)
+                ask(info, pool).await.or(known)
             });
         }
         let answers = others.iter().zip(join_all(asking).await);
         let mut known = HashMap::new();
         let mut different = Vec::new();
-        for (says, policy) in answers.filter_map(|(says, policy)| Some((says, policy?))) {
+        for (info, policy) in answers.filter_map(|(info, policy)| Some((info, policy?))) {
             known.insert(
-                says.node_id,
+                info.node_id,
                 Answer {
-                    generation: says.generation,
+                    generation: info.generation,
                     policy,
                 },
             );
             different.extend((policy != own.enforced).then(|| ServerPolicy {
-                name: says.name.to_string(),
+                name: info.name.to_string(),
                 policy,
             }));
         }
@@ -150,7 +150,7 @@ impl Agreement {
         let is_denied = denying > 0;
         let must_not_lead =
             own.enforced.is_none() && own.recorded == deny && denying * 2 > known.len();
-        let mut servers = members.iter().filter_map(|member| member.says.server());
+        let mut servers = members.iter().filter_map(|member| member.info.server());
         let has_heard_all =
             known.len() == others.len() && servers.any(|role| role.rpc_addr == leader);
         // Without that record, the others are only beginning to deny, or this server lags behind.

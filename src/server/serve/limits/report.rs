@@ -189,7 +189,7 @@ impl Local {
     pub(super) fn other_servers(&self) -> Vec<Arc<Announcement>> {
         let members = self.gossip.servers();
         let others = other_servers(&members, self.gossip.own().node_id);
-        others.map(|member| Arc::clone(&member.says)).collect()
+        others.map(|member| Arc::clone(&member.info)).collect()
     }
 
     pub(super) async fn report_of(&self, server: &Announcement) -> Option<Report> {

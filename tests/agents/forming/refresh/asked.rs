@@ -49,8 +49,8 @@ async fn client_without_leader_resolves_sources_again() {
     other.sees(3).await;
     assert!(source.asked() > before);
     // The server that reported this is alive all the time.
-    let said = why(&client).await;
-    assert_eq!(said["Code"], "quorum-lost", "{said}");
+    let output = why(&client).await;
+    assert_eq!(output["Code"], "quorum-lost", "{output}");
     let survivor = format!("n{}", OLD[2]);
     assert!(client.members(1).await.contains(&survivor));
 }

@@ -66,8 +66,8 @@ async fn why(agent: &Agent) -> Value {
 /// Waits until the agent has no lookup or join in progress.
 async fn rests(agent: &Agent) {
     eventually(&format!("{} rests", agent.addr()), || async {
-        let said = why(agent).await;
-        let sources = said["Sources"].as_array()?;
+        let output = why(agent).await;
+        let sources = output["Sources"].as_array()?;
         let mut doing = sources.iter().map(|source| &source["Doing"]);
         doing.all(|doing| doing == "resting").then_some(())
     })
@@ -110,8 +110,8 @@ async fn are_back(clients: &[Agent], cluster: &Cluster, places: [u8; 3]) -> Dura
 /// Waits until the agent's join backoff has grown to seconds.
 async fn looks_in_vain(agent: &Agent) {
     eventually("it looks again and again", || async {
-        let said = why(agent).await;
-        let attempt = said["Sources"][0]["Attempt"].as_u64()?;
+        let output = why(agent).await;
+        let attempt = output["Sources"][0]["Attempt"].as_u64()?;
         (attempt > 5).then_some(())
     })
     .await;
@@ -314,8 +314,8 @@ async fn changed_file_is_read_before_next_attempt() {
     // With the default interval, a new agent would read the file every few seconds anyway.
     let client = world.agent(2, &[&source.flags(&world)[0], "-retry-interval=29s"]);
     let until_next = eventually("it will not look again soon", || async {
-        let said = why(&client).await;
-        let next = said["Sources"][0]["NextAttemptSeconds"].as_f64()?;
+        let output = why(&client).await;
+        let next = output["Sources"][0]["NextAttemptSeconds"].as_f64()?;
         (next > 8.0).then_some(Duration::from_secs_f64(next))
     })
     .await;

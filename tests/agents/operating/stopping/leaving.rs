@@ -39,8 +39,8 @@ async fn leave_at_once(count: u8, leaving: usize, with_leader: bool) {
     let asked = servers
         .iter()
         .map(|server| server.put("/v1/agent/leave", ""));
-    for (status, said) in join_all(asked).await {
-        assert_eq!(status, 200, "{said}");
+    for (status, output) in join_all(asked).await {
+        assert_eq!(status, 200, "{output}");
     }
     vote(&rest.iter().collect::<Vec<_>>()).await;
     rest[0].write("after", "2").await;
@@ -132,12 +132,12 @@ async fn leave_does_not_count_hung_voter() {
     vote(&servers.iter().collect::<Vec<_>>()).await;
     let (leader, others) = leader_and_others(&servers).await;
     others[0].signal("STOP").await;
-    let (status, said) = others[1].put("/v1/agent/leave", "").await;
-    assert_eq!(status, 500, "{said}");
+    let (status, output) = others[1].put("/v1/agent/leave", "").await;
+    assert_eq!(status, 500, "{output}");
     let told = "leaving would break the quorum: the remaining voters would be ";
     assert!(
-        said.starts_with(told) && said.contains("(missing)"),
-        "{said}"
+        output.starts_with(told) && output.contains("(missing)"),
+        "{output}"
     );
     leader.write("after", "2").await;
 }
@@ -150,8 +150,8 @@ async fn quick_rolling_restart_with_leave_keeps_a_leader() {
     let mut servers = world.servers(3, &[never]);
     vote(&servers.iter().collect::<Vec<_>>()).await;
     for (at, server) in servers.iter_mut().enumerate() {
-        let (status, said) = server.put("/v1/agent/leave", "").await;
-        assert_eq!(status, 200, "{said}");
+        let (status, output) = server.put("/v1/agent/leave", "").await;
+        assert_eq!(status, 200, "{output}");
         assert_eq!(server.ended().await, Some(0));
         if at < 2 {
             world.wipe(server.addr().octets()[3]);
@@ -171,8 +171,8 @@ async fn only_voter_hands_over_to_a_new_server_before_it_leaves() {
     first.write("before", "1").await;
     let second = world.agent(2, &["-server", &world.list([1])[0]]);
     first.sees(2).await;
-    let (status, said) = first.put("/v1/agent/leave", "").await;
-    assert_eq!(status, 200, "{said}");
+    let (status, output) = first.put("/v1/agent/leave", "").await;
+    assert_eq!(status, 200, "{output}");
     assert_eq!(first.ended().await, Some(0));
     vote(&[&second]).await;
     assert_eq!(second.read("before").await, (200, "1".to_owned()));
@@ -187,8 +187,8 @@ async fn all_servers_leave_at_once_and_return_with_their_data() {
     let asked = servers
         .iter()
         .map(|server| server.put("/v1/agent/leave", ""));
-    for (status, said) in join_all(asked).await {
-        assert_eq!(status, 200, "{said}");
+    for (status, output) in join_all(asked).await {
+        assert_eq!(status, 200, "{output}");
     }
     for server in &mut servers {
         assert_eq!(server.ended().await, Some(0));

@@ -97,8 +97,8 @@ async fn left_agent_rejoins_only_with_rejoin_flag() {
             continue;
         }
         eventually("n2 goes to nobody", || async {
-            let (_, said) = client.try_get("/v1/agent/why").await?;
-            said.contains("\"Code\":\"no-sources\"").then_some(())
+            let (_, output) = client.try_get("/v1/agent/why").await?;
+            output.contains("\"Code\":\"no-sources\"").then_some(())
         })
         .await;
         let (status, body) = client.get("/v1/catalog/nodes").await;

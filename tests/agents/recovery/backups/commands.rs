@@ -8,9 +8,9 @@ async fn commands_save_inspect_and_restore_by_url() {
     let server = &site.world.servers(1, &[])[0];
     server.led().await;
     server.write("k", "saved").await;
-    let said = site.succeeds(1, "snapshot save KEY URL").await;
+    let output = site.succeeds(1, "snapshot save KEY URL").await;
     let url = site.list().await.remove(0);
-    assert!(said.trim().ends_with(&url), "{said}");
+    assert!(output.trim().ends_with(&url), "{output}");
     assert!(
         site.succeeds(1, &format!("snapshot inspect KEY {url}"))
             .await

@@ -225,12 +225,12 @@ fn has_missed_a_move(computer: &Computer, view: &View<'_>) -> bool {
     let members = members.flatten().unwrap_or_default();
     let mut known = members
         .iter()
-        .filter(|it| it.says.server().is_some())
+        .filter(|it| it.info.server().is_some())
         .peekable();
     known.peek().is_some()
         && known.all(|it| {
             view.servers()
-                .all(|(_, server)| server.ip != it.says.gossip_addr.ip())
+                .all(|(_, server)| server.ip != it.info.gossip_addr.ip())
         })
 }
 

@@ -190,7 +190,7 @@ impl Reasons {
             .raft_status()
             .is_some_and(|status| status.learners().any(|peer| peer.id == status.id));
         if is_learner
-            && report.said.reason == Reason::Formed
+            && report.readiness.reason == Reason::Formed
             && report.held < LASTING + STABILIZATION
         {
             return;
@@ -202,7 +202,7 @@ impl Reasons {
                 .filter_map(|fault| self.last.get(&(at, *fault)));
             times.any(|last| *last >= began)
         };
-        let (own, of_servers) = causes(report.said.reason);
+        let (own, of_servers) = causes(report.readiness.reason);
         let mut servers = view.computers.iter().filter(|(_, it)| it.is_server());
         let fits = had(at, own) || servers.any(|(server, _)| had(*server, of_servers));
         Check::ReasonFitsAFault.that(fits, || {

@@ -266,7 +266,8 @@ async fn timeout_of_one_family_is_reported() {
 
 #[tokio::test]
 async fn next_server_is_tried_only_after_failure() {
-    let make = async |said: Response| DnsServer::start([("a.example.", RecordType::A, said)]).await;
+    let make =
+        async |output: Response| DnsServer::start([("a.example.", RecordType::A, output)]).await;
     let knows = make(Response::Records(9, vec![address("10.0.0.1")])).await;
     let denies = make(Response::NoName).await;
     for silent in [Response::Nothing, Response::Fails, Response::Refuses] {

@@ -86,7 +86,7 @@ impl DnsServer {
         zone: impl IntoIterator<Item = (&str, RecordType, Response)>,
     ) -> Self {
         let entry =
-            |(name, kind, said): (&str, _, _)| ((Name::from_ascii(name).unwrap(), kind), said);
+            |(name, kind, output): (&str, _, _)| ((Name::from_ascii(name).unwrap(), kind), output);
         let zone = zone.into_iter().map(entry).collect();
         let (udp, tcp) = sockets(addr).await;
         let addr = udp.local_addr().unwrap();

@@ -50,7 +50,7 @@ impl BootstrapDriver {
         let members = self.deps.gossip.servers();
         let mut asking = Vec::new();
         for member in other_servers(&members, self.settings.server.node_id) {
-            if let Some(role) = member.says.server()
+            if let Some(role) = member.info.server()
                 && !rest.is_empty()
             {
                 asking.push(call::own_addresses(rest.clone()).send(

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_autojoin::bootstrap::{
-    Answer, BootstrapState, Expectation, Ledger, Own, Peer, ProposalStatus, Raft, Says, Server,
+    Answer, Body, BootstrapState, Expectation, Ledger, Own, Peer, ProposalStatus, Raft, Server,
     View, is_ignored_by_restore,
 };
 use quorate_autojoin::peers::FRESH;
@@ -53,9 +53,9 @@ impl BootstrapDriver {
     /// server did not respond. An answer from any other raft id is treated as `None`.
     pub(super) fn note_fate(&self, server: RaftId, answer: Option<Answer>) {
         let answer = answer.filter(|answer| answer.from == server);
-        let fate = answer.and_then(|answer| match answer.says {
-            Says::Fate(fate) => Some(fate),
-            Says::Noted | Says::Yes { .. } | Says::No { .. } => None,
+        let fate = answer.and_then(|answer| match answer.body {
+            Body::Fate(fate) => Some(fate),
+            Body::Noted | Body::Yes { .. } | Body::No { .. } => None,
         });
         let mut fates = lock(&self.fates);
         fates.retain(|_, (_, at)| at.elapsed() < FRESH);
@@ -139,28 +139,28 @@ impl BootstrapDriver {
     }
 
     fn peer(&self, member: &Member) -> Option<Peer> {
-        let role = member.says.server()?;
-        if member.says.node_id == self.settings.server.node_id {
+        let role = member.info.server()?;
+        if member.info.node_id == self.settings.server.node_id {
             return None;
         }
         let peers = &self.deps.peers;
-        let (contact, last_said) = peers.table(|table, now| table.standing(role.raft_id, now));
+        let (contact, last_state) = peers.table(|table, now| table.standing(role.raft_id, now));
         // A server that still waits for a replaced cluster is about to learn of that. Ask it again.
-        let last_said = last_said.filter(|state| {
+        let last_state = last_state.filter(|state| {
             !matches!(state, BootstrapState::Heard(old) if self.deps.membership.disregards(*old))
         });
         Some(Peer {
             server: Server {
-                node_id: member.says.node_id,
+                node_id: member.info.node_id,
                 raft_id: role.raft_id,
-                name: member.says.name.clone(),
+                name: member.info.name.clone(),
                 rpc_addr: role.rpc_addr,
             },
             expectation: expectation(role),
-            announced: member.says.cluster,
+            announced: member.info.cluster,
             status: member.status,
             contact,
-            last_said,
+            last_state,
         })
     }
 }

@@ -92,13 +92,13 @@ fn invalid_peers_file_is_explained() {
             "s2 at 192.0.2.2:8300",
         ),
     ];
-    for (text, said) in rows {
+    for (text, readiness) in rows {
         let why = read(&text).unwrap_err();
         assert!(
             why.starts_with("recovery failed to parse peers.json: "),
             "{why}"
         );
-        assert!(why.contains(said), "{text}: {why}");
+        assert!(why.contains(readiness), "{text}: {why}");
     }
 }
 

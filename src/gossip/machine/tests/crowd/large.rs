@@ -61,8 +61,8 @@ impl Fleet {
         let all: Vec<_> = crowd.running().map(|it| it.machine.own()).collect();
         for n in 1..=CROWD {
             let add = |table: &mut Table| {
-                for says in &all {
-                    table.apply(Announcement::clone(says), 0).unwrap();
+                for info in &all {
+                    table.apply(Announcement::clone(info), 0).unwrap();
                 }
             };
             crowd.step(n, |machine, now| machine.with_table(now, add));

@@ -15,7 +15,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::*;
-use crate::testing::says;
+use crate::testing::announcement_of;
 use crate::wire::Message;
 use accusations::Leak;
 use stream::StreamId;
@@ -134,7 +134,7 @@ impl Crowd {
         let made = Machine::new(
             Announcement {
                 role,
-                ..says(&format!("s{n}"), n)
+                ..announcement_of(&format!("s{n}"), n)
             },
             Encryption::new(None),
             Tuning::default(),
@@ -178,7 +178,7 @@ impl Crowd {
         for (old, new) in sees.changes_since(&before) {
             let status = new.map(|it| it.status);
             if old.map(|it| it.status) != status {
-                let about = number(old.or(new).unwrap().says.node_id);
+                let about = number(old.or(new).unwrap().info.node_id);
                 self.changes.push(Change { by, about, status });
             }
         }
