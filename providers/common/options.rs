@@ -176,7 +176,6 @@ pub(crate) async fn route(lookup: Lookup<'_>) -> Result<Route, ResolveError> {
         no_proxy: given("no_proxy").unwrap_or(usual.no_proxy),
         roots_pem: roots(lookup).await?,
         identity: identity(lookup).await?,
-        ..Route::default()
     })
 }
 

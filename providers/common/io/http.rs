@@ -3,7 +3,7 @@
 //! This module does not follow redirects or repeat requests. [`crate::Rest`] does both, and more.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 
 use reqwest::header::{HeaderMap, HeaderValue};
@@ -18,6 +18,32 @@ pub trait Http: fmt::Debug + Send + Sync {
     /// Sends a request and reads the whole response. Fails as soon as the response body exceeds
     /// `request.body_bytes_max`. Dropping the future closes the connection.
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>>;
+
+    /// Like [`Http::send`], but the server's certificate must be valid for `server_name` instead of
+    /// the host of the URL. The default implementation returns an error and sends nothing.
+    #[expect(unused_variables, reason = "the names document the method")]
+    fn send_with_server_name<'a>(
+        &'a self,
+        request: Request,
+        server_name: &'a str,
+    ) -> BoxFuture<'a, Result<Reply, HttpError>> {
+        let why = "this HTTP client does not support it".to_owned();
+        let what = "the TLS server name";
+        Box::pin(std::future::ready(Err(HttpError::Route { what, why })))
+    }
+
+    /// Like [`Http::send`], but connects to the Unix socket at `path` instead of the host of the
+    /// URL. The default implementation returns an error and sends nothing.
+    #[expect(unused_variables, reason = "the names document the method")]
+    fn send_to_socket<'a>(
+        &'a self,
+        request: Request,
+        path: &'a Path,
+    ) -> BoxFuture<'a, Result<Reply, HttpError>> {
+        let why = "this HTTP client does not support it".to_owned();
+        let what = "a Unix socket";
+        Box::pin(std::future::ready(Err(HttpError::Route { what, why })))
+    }
 }
 
 /// A request. `Debug` does not show headers, body or query string.
@@ -66,10 +92,6 @@ pub struct Route {
     pub roots_pem: Option<Vec<u8>>,
     /// The client certificate.
     pub identity: Option<Identity>,
-    /// The name for which the server's certificate must be valid, instead of the host of the URL.
-    pub server_name: Option<String>,
-    /// The Unix socket to connect to, instead of the host of the URL.
-    pub socket: Option<PathBuf>,
 }
 
 /// A client certificate with its key.

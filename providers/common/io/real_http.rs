@@ -4,6 +4,7 @@
 //! can fetch all its pages over one connection. The client reads no settings from the environment,
 //! decompresses no responses, and follows no redirects.
 
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -48,13 +49,34 @@ struct Cached {
 
 impl Http for RealHttp {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
-        Box::pin(self.exchange(request))
+        Box::pin(async {
+            self.exchange(Mode::for_request(&request, None)?, request)
+                .await
+        })
+    }
+
+    fn send_with_server_name<'a>(
+        &'a self,
+        request: Request,
+        server_name: &'a str,
+    ) -> BoxFuture<'a, Result<Reply, HttpError>> {
+        Box::pin(async move {
+            self.exchange(Mode::for_request(&request, Some(server_name))?, request)
+                .await
+        })
+    }
+
+    fn send_to_socket<'a>(
+        &'a self,
+        request: Request,
+        path: &'a Path,
+    ) -> BoxFuture<'a, Result<Reply, HttpError>> {
+        Box::pin(self.exchange(Mode::Socket(path.to_owned()), request))
     }
 }
 
 impl RealHttp {
-    async fn exchange(&self, request: Request) -> Result<Reply, HttpError> {
-        let mode = Mode::for_request(&request)?;
+    async fn exchange(&self, mode: Mode, request: Request) -> Result<Reply, HttpError> {
         let client = self.client(&request.route, &mode)?;
         let proxy = proxy_for(&request).filter(|_| !matches!(mode, Mode::Socket(_)));
         let through = |cause: String| match &proxy {

@@ -34,15 +34,15 @@ pub(super) enum Mode {
 }
 
 impl Mode {
-    pub(super) fn for_request(request: &Request) -> Result<Self, HttpError> {
-        if let Some(path) = &request.route.socket {
-            return Ok(Self::Socket(path.clone()));
-        }
+    pub(super) fn for_request(
+        request: &Request,
+        server_name: Option<&str>,
+    ) -> Result<Self, HttpError> {
         let parse = |what, text: &str| {
             let bare = text.trim_matches(['[', ']']).to_owned();
             ServerName::try_from(bare).map_err(|error| wrong(what, &error))
         };
-        Ok(match (request.url.scheme(), &request.route.server_name) {
+        Ok(match (request.url.scheme(), server_name) {
             ("https", Some(name)) => Self::Renamed {
                 host: parse("the host", request.url.host_str().unwrap_or_default())?,
                 name: parse("the TLS server name", name)?,

@@ -122,7 +122,12 @@ async fn follow_redirects(call: &Call<'_>) -> Result<Reply, Failure> {
     for _redirect in 0..=REDIRECTS_MAX {
         // A provider may have taken the refusal for a gap, and gone on to its next zone.
         lookup.check_size().map_err(Failure::Permanent)?;
-        let sent = lookup.io.http().send(request(call, url.clone()));
+        let (http, request) = (lookup.io.http(), request(call, url.clone()));
+        let sent = match (&call.rest.socket, &call.rest.server_name) {
+            (Some(path), _) => http.send_to_socket(request, path),
+            (None, Some(name)) => http.send_with_server_name(request, name),
+            (None, None) => http.send(request),
+        };
         let reply = sent.await.map_err(|error| failed(call, error))?;
         lookup
             .count_bytes(reply.body.len())
@@ -174,7 +179,7 @@ fn failed(call: &Call<'_>, error: HttpError) -> Failure {
         HttpError::Shut => (Kind::Internal, false),
     };
     let mut failed = call.rest.error(kind, call.operation);
-    if let (HttpError::Connect { .. }, None) = (&error, &call.rest.route.socket) {
+    if let (HttpError::Connect { .. }, None) = (&error, &call.rest.socket) {
         failed = failed.with("host", call.url.host_str().unwrap_or_default());
     }
     let failed = failed.with_source(error);

@@ -36,7 +36,7 @@ pub(crate) use details::add_details;
 pub use pages::Pages;
 
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +59,10 @@ pub struct Rest<'a> {
     lookup: Lookup<'a>,
     base: Url,
     route: Arc<Route>,
+    /// The Unix socket to connect to, in place of the host of `base`.
+    socket: Option<PathBuf>,
+    /// The name that the server's certificate must have, in place of the host of `base`.
+    server_name: Option<String>,
     headers: HeaderMap,
     secrets: Vec<Secret>,
     judge: Judge,
@@ -93,10 +97,9 @@ impl<'a> Rest<'a> {
         Ok(Self {
             lookup,
             base: options::parse_base(lookup, url)?,
-            route: Arc::new(Route {
-                socket,
-                ..options::route(lookup).await?
-            }),
+            route: Arc::new(options::route(lookup).await?),
+            socket,
+            server_name: None,
             headers: HeaderMap::new(),
             secrets: Vec::new(),
             judge: judge_status,
@@ -112,11 +115,10 @@ impl<'a> Rest<'a> {
     /// # Errors
     /// [`Kind::Query`] if `base` is not a base URL.
     pub fn at(&self, base: &str) -> Result<Self, ResolveError> {
-        let mut route = Route::clone(&self.route);
-        (route.socket, route.server_name) = (None, None);
         Ok(Self {
             base: options::parse_base(self.lookup, base)?,
-            route: Arc::new(route),
+            socket: None,
+            server_name: None,
             headers: HeaderMap::new(),
             signer: None,
             ..self.clone()
@@ -131,7 +133,7 @@ impl<'a> Rest<'a> {
 
     /// Verifies the server's certificate against `name`, if any, instead of the host of the URL.
     pub(crate) fn with_server_name(mut self, name: Option<String>) -> Self {
-        Arc::make_mut(&mut self.route).server_name = name;
+        self.server_name = name;
         self
     }
 
