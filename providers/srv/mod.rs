@@ -13,6 +13,7 @@
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
 
@@ -83,6 +84,13 @@ fn check(query: &Query) -> Result<(), QueryError> {
     Ok(())
 }
 
+/// An SRV record whose target is not resolved yet. The addresses of `host` are later added to
+/// `instance`.
+struct Service {
+    host: Arc<str>,
+    instance: Instance,
+}
+
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let name = service_name(lookup.query);
     let records = match names::ask(lookup, &name, RecordKind::Srv).await {
@@ -95,51 +103,66 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     if let Some(ttl) = names::shortest(&records) {
         seen.fresh_for(ttl);
     }
-    let services: Vec<Instance> = records.iter().filter_map(service).collect();
+    let services: Vec<Service> = records.iter().filter_map(service).collect();
     if let Some(error) = names::too_few(lookup, services.len()) {
         seen.gap("records", error);
     }
     if services.is_empty() {
         seen.add(Instance::from_call(CALL).drop_because("says that there is no such service"));
     }
-    let mut unresolved: BTreeMap<String, Vec<Instance>> = BTreeMap::new();
-    for instance in services {
-        let target = instance.name.clone().unwrap_or_default();
-        match parse_target(lookup, &target) {
-            Ok(Host::Name(_)) if !is_names(lookup.query) => {
-                unresolved.entry(target).or_default().push(instance);
-            }
-            Ok(host) => seen.add(instance.with_address(Address::from_host(host))),
-            Err(error) => seen.gap(format!("target {target}"), error),
+    if is_names(lookup.query) {
+        for Service { host, instance } in services {
+            let known = parse_target(lookup, &host).map(|host| vec![host]);
+            add(&host, instance, known, seen);
         }
+    } else {
+        resolve(lookup, services, seen).await;
     }
-    resolve(lookup, unresolved, seen).await;
     Ok(())
 }
 
 /// The operation name shown in errors and diagnostic output.
 const CALL: &str = "look up";
 
-/// Resolves the targets concurrently, and adds the instances of those that have an address.
-async fn resolve(lookup: Lookup<'_>, targets: BTreeMap<String, Vec<Instance>>, seen: &mut Seen) {
-    let asked = targets.into_iter().map(|(host, instances)| async move {
-        let known = names::addresses(lookup, &format!("{host}.")).await;
+/// Resolves the distinct targets concurrently.
+async fn resolve(lookup: Lookup<'_>, services: Vec<Service>, seen: &mut Seen) {
+    let mut by_host: BTreeMap<Arc<str>, Vec<Instance>> = BTreeMap::new();
+    for Service { host, instance } in services {
+        by_host.entry(host).or_default().push(instance);
+    }
+    let asked = by_host.into_iter().map(|(host, instances)| async move {
+        let known = known(lookup, &host).await;
         (host, instances, known)
     });
     let mut asked = stream::iter(asked).buffer_unordered(names::CONCURRENT_LOOKUPS);
-    while let Some((host, instances, Known { ips, ttl, error })) = asked.next().await {
-        if let Some(ttl) = ttl {
-            seen.fresh_for(ttl);
-        }
-        if let Some(error) = error {
-            let error = names::failed(lookup, &host, error);
-            seen.gap(format!("target {host}"), error);
-        }
-        for mut instance in instances.into_iter().filter(|_| !ips.is_empty()) {
-            instance.addresses = ips.iter().copied().map(Address::of).collect();
-            seen.add(instance);
+    while let Some((host, instances, known)) = asked.next().await {
+        match known {
+            Err(error) => seen.gap(format!("target {host}"), error),
+            Ok(Known { ips, ttl, error }) => {
+                if let Some(ttl) = ttl {
+                    seen.fresh_for(ttl);
+                }
+                if let Some(error) = error {
+                    let error = names::failed(lookup, &host, error);
+                    seen.gap(format!("target {host}"), error);
+                }
+                let hosts: Vec<Host> = ips.into_iter().map(Host::Ip).collect();
+                for instance in instances.into_iter().filter(|_| !hosts.is_empty()) {
+                    add(&host, instance, Ok(hosts.clone()), seen);
+                }
+            }
         }
     }
+}
+
+async fn known(lookup: Lookup<'_>, host: &str) -> Result<Known, ResolveError> {
+    Ok(match parse_target(lookup, host)? {
+        Host::Ip(ip) => Known {
+            ips: vec![ip],
+            ..Known::default()
+        },
+        Host::Name(name) => names::addresses(lookup, &name).await,
+    })
 }
 
 /// Parses the target host of an SRV record. Targets are fully qualified, so this appends a dot to
@@ -157,9 +180,23 @@ fn parse_target(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
     }
 }
 
-/// Converts an SRV record to an instance that is named after its target. Returns `None` for the
-/// target `.`, which means "no such service".
-fn service(record: &Record) -> Option<Instance> {
+fn add(
+    host: &str,
+    mut instance: Instance,
+    known: Result<Vec<Host>, ResolveError>,
+    seen: &mut Seen,
+) {
+    match known {
+        Ok(hosts) => {
+            instance.addresses = hosts.into_iter().map(Address::from_host).collect();
+            seen.add(instance);
+        }
+        Err(error) => seen.gap(format!("target {host}"), error),
+    }
+}
+
+/// Converts an SRV record to a `Service`; `None` for the target `.`, which means "no such service".
+fn service(record: &Record) -> Option<Service> {
     let RecordData::Srv {
         priority,
         weight,
@@ -180,7 +217,10 @@ fn service(record: &Record) -> Option<Instance> {
         ("priority".to_owned(), priority.to_string()),
         ("weight".to_owned(), weight.to_string()),
     ]);
-    Some(instance)
+    Some(Service {
+        host: host.into(),
+        instance,
+    })
 }
 
 fn service_name(query: &Query) -> String {
