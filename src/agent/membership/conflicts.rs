@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorate_autojoin::why::Readiness;
 use quorate_base::tls::Tls;
-use quorate_base::types::{ClusterId, Member, Reason};
+use quorate_base::types::{ClusterId, Member, MemberStatus, Reason};
 use quorate_gossip::{
     Conflict, ConflictKind, Gossip, PeerIdentity, RefusedBy, Roster, SeenConflict,
 };
@@ -74,6 +74,22 @@ pub(crate) fn refused_agents(gossip: &Gossip) -> Vec<Readiness> {
         .filter(|seen| !has_moved(gossip, &seen.conflict))
         .filter(|seen| reported.insert(seen.conflict.theirs.addr));
     fresh.map(|seen| describe(&seen.conflict)).collect()
+}
+
+/// The agents that were refused for `kind` within `period`, even if they have stopped since.
+pub(crate) fn kept_out(gossip: &Gossip, kind: ConflictKind, period: Duration) -> BTreeSet<String> {
+    let (conflicts, roster) = (Arc::clone(&gossip.conflicts().borrow()), gossip.roster());
+    let is_in = |addr| {
+        let mut members = roster.iter();
+        members
+            .any(|member| member.status == MemberStatus::Alive && member.info.gossip_addr == addr)
+    };
+    conflicts
+        .iter()
+        .filter(|seen| seen.conflict.kind == kind && seen.last_seen.elapsed() < period)
+        .filter(|seen| !has_moved(gossip, &seen.conflict) && !is_in(seen.conflict.theirs.addr))
+        .map(|seen| other_end(&seen.conflict.theirs))
+        .collect()
 }
 
 /// The addresses of the members that were refused as duplicates, and turned out to have moved.

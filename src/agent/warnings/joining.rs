@@ -10,7 +10,7 @@ use quorate_gossip::ConflictKind;
 
 use crate::components::Components;
 use crate::join::{SourceStatus, provider_lacking_self};
-use crate::membership::conflicts::refused_agents;
+use crate::membership::conflicts::kept_out;
 
 const ADVICE: &str = "If that machine should join, check its `datacenter`, and that it has this \
     cluster's token, `ca_digest`, secret file, or key and certificate. If it belongs to another cluster, \
@@ -71,31 +71,27 @@ pub(super) fn strangers(components: &Components) -> Option<Warning> {
 /// Names the agents that gossip refuses, because a member has their name or node id.
 pub(super) fn duplicates(components: &Components) -> Option<Warning> {
     components.raft_view.borrow().leader?;
-    let mut agents = Vec::new();
-    for refused in refused_agents(&components.gossip) {
-        let what = match refused.reason {
-            Reason::NameConflict => "name",
-            Reason::NodeIdConflict => "node id",
-            _ => continue,
-        };
-        agents.extend(
-            refused
-                .missing
-                .iter()
-                .map(|agent| format!("{agent} by its {what}")),
-        );
-    }
-    agents.sort();
-    (!agents.is_empty()).then(|| {
-        Warning::new(
-            format!("a running member keeps these agents out: {}", short_list(agents)),
-            format!(
-                "`quorate members` shows the machine that is in. Stop the wrong one. If both should \
-                 run, give one its own `node_name`. If its disk is a copy, also {}.",
-                Reset::ELSEWHERE
-            ),
-        )
-    })
+    let counts_for = WarningCode::MachinesCannotJoin.clear_after();
+    let warning = |kind, what: &str, remedy: &str| {
+        let agents = kept_out(&components.gossip, kind, counts_for);
+        let agents = short_list(agents.iter().map(|agent| format!("{agent} by its {what}")));
+        (!agents.is_empty()).then(|| {
+            Warning::new(
+                format!("a running member keeps these agents out: {agents}"),
+                format!(
+                    "`quorate members` shows the machine that is in. Stop the wrong one. If both \
+                     should run, {remedy}. If its disk is a copy, also {}.",
+                    Reset::ELSEWHERE
+                ),
+            )
+        })
+    };
+    let own_name = "give one its own `node_name`";
+    let own_id = "remove `node_id` from the settings of one, and see that their names differ";
+    Warning::joined([
+        warning(ConflictKind::NodeName, "name", own_name),
+        warning(ConflictKind::NodeId, "node id", own_id),
+    ])
 }
 
 const UNKNOWN: &str = "The exact cause is unknown, so try that entry with `quorate discover \

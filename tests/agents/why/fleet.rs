@@ -378,6 +378,23 @@ async fn client_that_gossip_refuses_reports_its_own_reason() {
 }
 
 #[tokio::test]
+async fn client_with_a_copied_node_id_is_advised_to_remove_that_setting() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
+    let join = world.list([1]).concat();
+    let id = "-node-id=6f1c2b3a-9d4e-4f50-8a61-7b2c3d4e5f60";
+    let original = world.agent(2, &[&join, id]);
+    ready(&original).await;
+    let _copy = world.agent(3, &[&join, id]);
+    shows(
+        &server,
+        &[],
+        &["out: n3 (", "by its node id", "remove `node_id`"],
+    )
+    .await;
+}
+
+#[tokio::test]
 async fn long_output_keeps_both_ends_and_is_whole_for_one_node() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
