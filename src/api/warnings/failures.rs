@@ -16,9 +16,17 @@ const COUNT_MIN: u64 = 4;
 /// An error may quote a key of any length.
 const ERROR_CHARS_MAX: usize = 300;
 
+/// Why a request has failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Error(ErrorKind),
+    /// This agent's `http_config` forbids it.
+    Blocked,
+}
+
 /// Failures of one kind, without a long pause between them.
 struct Streak {
-    kind: ErrorKind,
+    kind: Kind,
     began: Instant,
     last: Instant,
     count: u64,
@@ -35,9 +43,17 @@ impl Failures {
     /// Counts a failure. `request` describes the request, and must hold no secret.
     pub fn count(&self, kind: ErrorKind, request: impl Display, error: impl Display) {
         // Readiness explains an outage.
-        if matches!(kind, ErrorKind::NoLeader | ErrorKind::NoServers) {
-            return;
+        if !matches!(kind, ErrorKind::NoLeader | ErrorKind::NoServers) {
+            self.add(Kind::Error(kind), &request, &error);
         }
+    }
+
+    /// Like [`Self::count`], for a request that this agent's own settings forbid.
+    pub fn count_blocked(&self, request: impl Display, error: impl Display) {
+        self.add(Kind::Blocked, &request, &error);
+    }
+
+    fn add(&self, kind: Kind, request: &dyn Display, error: &dyn Display) {
         let mut streaks = lock(&self.0);
         streaks.retain(Streak::goes_on);
         let now = Instant::now();
@@ -56,7 +72,7 @@ impl Failures {
         let persists = streak.count >= COUNT_MIN && streak.began.elapsed() >= LASTS;
         if persists && streak.count >= streak.shown * 2 {
             streak.shown = streak.count;
-            streak.warning = Some(streak.describe(&request, &error));
+            streak.warning = Some(streak.describe(request, error));
         }
     }
 
@@ -76,10 +92,17 @@ impl Streak {
     fn describe(&self, request: &dyn Display, error: &dyn Display) -> Warning {
         let error: String = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
         let (count, seconds) = (self.count, self.began.elapsed().as_secs());
-        let advice = if self.kind.is_refusal() {
-            "Give that program a token that exists, and has the permission for this request."
-        } else {
-            "The cause is unknown. `quorate monitor -log-level=debug` on that machine shows each failure."
+        let advice = match self.kind {
+            Kind::Blocked => {
+                "This agent's `http_config` forbids them. If that program should be served, change \
+                 the setting there, such as `block_endpoints` or `allow_write_http_from`."
+            }
+            Kind::Error(kind) if kind.is_refusal() => {
+                "Give that program a token that exists, and has the permission for this request."
+            }
+            Kind::Error(_) => {
+                "The cause is unknown. `quorate monitor -log-level=debug` on that machine shows each failure."
+            }
         };
         Warning::new(
             format!(

@@ -234,8 +234,13 @@ fn serve(
         );
         return at_once(Refusal::bad(why).into_response());
     }
+    let count_blocked = |refusal: &Refusal| {
+        let failures = context.reader.failures();
+        failures.count_blocked(describe(endpoint, origin), refusal);
+    };
     let path = whole(&rest);
     if let Err(refusal) = context.rules.check_path(&path) {
+        count_blocked(&refusal);
         return at_once(refusal.into_response());
     }
     let method = request.method().clone();
@@ -269,15 +274,18 @@ fn serve(
             request.report = report.clone();
             endpoint.call(context, request)
         }
-        Err(refusal) => ready(Err(refusal)).boxed(),
+        Err(refusal) => {
+            if refusal.is_blocked() {
+                count_blocked(&refusal);
+            }
+            ready(Err(refusal)).boxed()
+        }
     };
     let failures = Arc::clone(context.reader.failures());
     let refuse = move |refusal: Refusal| {
         // Other statuses, such as 400 and 404, are ordinary answers, or have a warning about limits.
         if refusal.is_failure() || refusal.kind.is_refusal() {
-            let caller = origin.0.map_or_default(|ip| format!(" from {ip}"));
-            let request = format_args!("one to {}{caller}", endpoint.path);
-            failures.count(refusal.kind, request, &refusal);
+            failures.count(refusal.kind, describe(endpoint, origin), &refusal);
         }
         // Log only the path, because the query string may contain a secret `?token`.
         debug!(%method, path, error = %refusal, "http request refused");
@@ -295,6 +303,12 @@ fn serve(
             response
         })
         .boxed()
+}
+
+/// Names a request in a warning. The rest of its path may hold a secret.
+fn describe(endpoint: &Endpoint, origin: Origin) -> String {
+    let caller = origin.0.map_or_default(|ip| format!(" from {ip}"));
+    format!("one to {}{caller}", endpoint.path)
 }
 
 /// Finds the request's token where Consul looks for it. A malformed token stays a token, because a

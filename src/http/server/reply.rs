@@ -72,6 +72,11 @@ impl Refusal {
         self.text
     }
 
+    /// Whether this is a 403 that no token would change.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.status == StatusCode::FORBIDDEN && !self.kind.is_refusal()
+    }
+
     /// Prepends `what` to the message.
     pub(crate) fn with_prefix(self, what: &str) -> Self {
         Self {

@@ -498,6 +498,34 @@ async fn program_with_an_unknown_token_is_quoted() {
 }
 
 #[tokio::test]
+#[ignore = "the failures have to last for 20 s"]
+async fn requests_that_the_agents_own_settings_forbid_are_quoted() {
+    let world = World::new();
+    let is_quoted = async |n: u8, setting: &str, error: &str| {
+        let setting = format!("-hcl=http_config {{ {setting} }}");
+        let server = world.agent(n, &["-server", "-bootstrap-expect=1", &setting]);
+        let why = eventually("the agent quotes the error", || async {
+            server.try_put("/v1/kv/a", "1").await;
+            let (_, why) = server.try_get("/v1/agent/why").await?;
+            why.contains("requests-failing").then_some(why)
+        })
+        .await;
+        assert!(
+            why.contains(error) && why.contains("`http_config`"),
+            "{why}"
+        );
+    };
+    tokio::join!(
+        is_quoted(1, r#"block_endpoints = ["/v1/kv"]"#, "Endpoint is blocked"),
+        is_quoted(
+            2,
+            r#"allow_write_http_from = ["192.0.2.0/24"]"#,
+            "Access is restricted"
+        ),
+    );
+}
+
+#[tokio::test]
 #[ignore = "restarts a client five times"]
 async fn client_in_a_restart_loop_is_named() {
     let world = World::new();
