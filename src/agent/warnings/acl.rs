@@ -115,9 +115,9 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
             Warning::new(
                 format!("the servers do not know {names}"),
                 "The token is mistyped, has expired or was deleted. Register a service or check again with a \
-                 valid token, or its next change cannot reach the catalog. Replace a default token \
-                 in the settings and reload the agent (`systemctl reload quorate`), or use \
-                 `quorate acl set-agent-token default`.",
+                 valid token, or its next change cannot reach the catalog. Replace or remove a default \
+                 token in the settings, and reload the agent (`systemctl reload quorate`). With a token \
+                 that has agent:write, `quorate acl set-agent-token default` also replaces it.",
             )
         });
         why.warnings.set(WarningCode::AclTokenUnknown, warning);

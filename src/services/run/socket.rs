@@ -67,7 +67,11 @@ pub(super) fn describe_error(error: &io::Error) -> String {
             return describe_error(inner);
         }
         if let Some(InvalidCertificate(why)) = inner.downcast_ref() {
-            return format!("the certificate was rejected: {}", Rejection::of(why));
+            let why = Rejection::of(why);
+            return format!(
+                "the certificate was rejected: {why}. This machine must trust its CA, unless \
+                 tls_skip_verify is set"
+            );
         }
         if inner.downcast_ref() == Some(&InvalidMessage(InvalidContentType)) {
             return "the server answers without TLS".to_owned();
