@@ -332,15 +332,8 @@ impl Manifest {
         }
         self.challenge = None;
         self.moved_from.clear();
+        self.stops.clear();
         self.is_copy = true;
-    }
-
-    /// Ends the state of a copy. Its stops count only for a move, because the original's servers may
-    /// otherwise have run again.
-    pub(super) fn adopt(&mut self, purpose: Option<Purpose>) {
-        if std::mem::take(&mut self.is_copy) && purpose != Some(Purpose::Move) {
-            self.stops.clear();
-        }
     }
 
     /// Records an operator's word that the running `cluster` has the right data.

@@ -101,7 +101,7 @@ impl Observed {
             .any(|server| !manifest.servers.contains(server));
         let mut stops = manifest.stops.clone();
         stops.retain(|stop| servers.iter().any(|server| server.raft_id == stop.server));
-        let mut next = Manifest {
+        Manifest {
             is_signed: true,
             phase: Phase::Serving,
             servers,
@@ -113,10 +113,9 @@ impl Observed {
             leader: Some(leader.id),
             day: leader.day,
             challenge: None,
+            is_copy: false,
             ..manifest.clone()
-        };
-        next.adopt(None);
-        next
+        }
     }
 
     /// The servers of the raft configuration, each with the latest machine that is known of it.

@@ -150,7 +150,7 @@ impl Observed {
                 None => manifest.ends_lineage() || self.has_other_sources(manifest),
             },
         };
-        next.adopt(order.and_then(|order| order.purpose));
+        next.is_copy = false;
         next.is_signed = true;
         next.servers = survivors;
         next.has_old_machines = false;

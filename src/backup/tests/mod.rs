@@ -347,7 +347,8 @@ fn copied_store_waits_until_an_operator_calls_it_a_drill_or_a_move() {
         })));
         let lost = written(&observed);
         assert!(lost.is_lost() && !lost.is_copy);
-        assert_eq!(lost.stops.is_empty(), purpose != Some(Purpose::Move));
+        // The original's servers may have run again since the copy was made.
+        assert_eq!(lost.stops, []);
         assert_eq!(lost.last_of_lineage(&[].into()), last_of_lineage);
     }
 }

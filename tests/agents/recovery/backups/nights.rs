@@ -101,7 +101,6 @@ async fn client_of_a_later_cluster_holds_up_an_outdated_store_until_an_operator_
     explains(&successor, &["restore-waiting"]).await;
     site.replace_with(2, "-move", &id).await;
     first_answer(&successor, "k").await;
-    successor.logged("no write is lost").await;
     successor.write("k", "later").await;
     let later = successor.cluster_id().await;
     let mut client = client_that_is_off(&site, successor).await;
