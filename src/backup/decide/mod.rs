@@ -55,7 +55,7 @@ pub enum Cause {
     Copied,
     /// Clients belong to this later cluster of the lineage, which the store does not know.
     Outdated(ClusterId),
-    /// The store is a copy of another, and only an operator knows its [`Purpose`].
+    /// The store is a copy of another, and only an operator knows whether it is a drill or a move.
     CopiedStore,
     BackupsMissing,
     OtherKey,
