@@ -207,7 +207,8 @@ impl StoredCredentials {
         !self.is_certificate_only
     }
 
-    pub(super) fn is_enrolled(&self) -> bool {
+    /// Whether this client has a certificate from the servers.
+    pub fn is_enrolled(&self) -> bool {
         lock(&self.now).held.is_some()
     }
 

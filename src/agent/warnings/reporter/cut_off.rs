@@ -44,7 +44,10 @@ impl Attempts {
     }
 
     pub(super) async fn send_if_due(&mut self, components: &Components, report: NodeReport) {
-        if Instant::now() < self.due {
+        // Without a certificate the servers would refuse the call, and the client would then blame TLS.
+        let joiner = components.joiner.as_ref();
+        let lacks_certificate = joiner.is_some_and(|joiner| !joiner.stored.is_enrolled());
+        if lacks_certificate || Instant::now() < self.due {
             return;
         }
         let servers = server_ports(components);
