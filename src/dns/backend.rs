@@ -33,12 +33,12 @@ pub struct ZonePreference {
 impl ZonePreference {
     /// Drops the instances of other zones, if enough remain.
     pub(super) fn narrow(&self, instances: &mut Vec<&Instance>) {
-        let Some(own) = (self.own)().filter(|it| !it.zone.is_empty()) else {
+        let Some(own) = (self.own)().filter(|own| !own.zone.is_empty()) else {
             return;
         };
-        let is_near = |it: &Instance| {
-            let place = it.service.service.locality.as_ref();
-            place.or(it.node.info.locality.as_ref()) == Some(&own)
+        let is_near = |instance: &Instance| {
+            let place = instance.service.service.locality.as_ref();
+            place.or(instance.node.info.locality.as_ref()) == Some(&own)
         };
         let passing = instances
             .iter()
@@ -46,7 +46,7 @@ impl ZonePreference {
         let nodes: std::collections::HashSet<_> =
             passing.map(|instance| &instance.node.info.name).collect();
         if nodes.len() >= self.least.max(1) {
-            instances.retain(|it| is_near(it));
+            instances.retain(|instance| is_near(instance));
         }
     }
 }

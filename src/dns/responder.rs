@@ -68,7 +68,7 @@ impl Responder {
     pub(crate) fn for_client(&self, ip: IpAddr) -> &Self {
         let ip = ip.to_canonical();
         let is_trusted =
-            || ip.is_loopback() || self.settings.trusted.iter().any(|it| it.contains(&ip));
+            || ip.is_loopback() || self.settings.trusted.iter().any(|net| net.contains(&ip));
         self.remote
             .as_deref()
             .filter(|_| !is_trusted())

@@ -62,7 +62,7 @@ impl Trust {
         let ip = ip.to_canonical();
         !self.allowed.is_empty()
             && ip != self.own
-            && !self.allowed.iter().any(|it| it.contains(&ip))
+            && !self.allowed.iter().any(|net| net.contains(&ip))
     }
 
     /// Whether a caller is admitted. `is_known` says that it has credentials or is a member, and is
@@ -74,7 +74,7 @@ impl Trust {
             self.is_near(ip)
                 || self.is_named(ip)
                 || is_known()
-                || stored().is_some_and(|it| it.has_one_at(ip))
+                || stored().is_some_and(|servers| servers.has_one_at(ip))
         } else {
             !self.forbids(ip)
         };

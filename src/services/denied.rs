@@ -238,12 +238,12 @@ impl Services {
                     table
                         .services
                         .get(id)
-                        .is_some_and(|it| it.withheld_for.is_some())
+                        .is_some_and(|row| row.withheld_for.is_some())
                 };
                 let mut removals = table.refused_removals.iter();
                 let mut rows = table.services.values().peekable();
-                removals.any(|it| matches!(it, Mark::GoneService(id) if is_withheld(id)))
-                    || rows.peek().is_some() && rows.all(|it| it.sync.was_postponed())
+                removals.any(|mark| matches!(mark, Mark::GoneService(id) if is_withheld(id)))
+                    || rows.peek().is_some() && rows.all(|row| row.sync.was_postponed())
             })
     }
 

@@ -41,7 +41,7 @@ impl Table {
             && self
                 .services
                 .get(id)
-                .is_some_and(|it| it.is_listed && it.is_ungranted())
+                .is_some_and(|service| service.is_listed && service.is_ungranted())
         {
             return self.unlist(id.clone(), None);
         }

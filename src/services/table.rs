@@ -272,7 +272,7 @@ impl Table {
         let flaps = old.as_ref().and_then(|old| old.flaps.clone());
         let same = old.filter(|old| old.definition.as_deref() == definition.as_ref());
         let run = same.map(|old| (old.run, old.counter, old.is_restored));
-        let limits = definition.as_ref().map_or_default(|it| it.limits);
+        let limits = definition.as_ref().map_or_default(|given| given.limits);
         let (run, counter, is_restored) = run.unwrap_or_else(|| {
             self.checks_version = self.next();
             (self.checks_version, Counter::new(limits), false)

@@ -57,7 +57,7 @@ impl Fetcher {
         let mut roots = self.roots.clone().unwrap_or_else(RootCertStore::empty);
         if roots.is_empty() {
             let system = tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await;
-            roots.add_parsable_certificates(system.map_or_default(|it| it.certs));
+            roots.add_parsable_certificates(system.map_or_default(|loaded| loaded.certs));
         }
         roots
     }

@@ -115,7 +115,7 @@ impl Generation {
     /// Empty if the PEM is damaged, which `check` rules out.
     fn ca_der(&self) -> Vec<u8> {
         let der = CertificateDer::from_pem_slice(self.ca.as_bytes());
-        der.map_or_default(|it| it.to_vec())
+        der.map_or_default(|der| der.to_vec())
     }
 
     /// The CA's certificate alone.
@@ -511,8 +511,9 @@ mod tests {
     #[test]
     fn ca_vouches_for_the_next_four_and_for_no_earlier_one() {
         let first = ClusterSecret::new().unwrap();
-        let files =
-            std::iter::successors(Some(first), |it| Some(rotated(it, false).at(Step::Done)));
+        let files = std::iter::successors(Some(first), |secret| {
+            Some(rotated(secret, false).at(Step::Done))
+        });
         let files: Vec<_> = files.take(7).collect();
         for (signer, file) in files.iter().enumerate() {
             let signed = file.sign_server("server.dc1.consul", NOW_MS).unwrap();

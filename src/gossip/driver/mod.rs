@@ -148,7 +148,7 @@ impl Driver {
         let roster = self.published.roster.borrow().clone();
         let is_member = roster
             .iter()
-            .any(|it| it.info.gossip_addr.ip() == ip.to_canonical());
+            .any(|member| member.info.gossip_addr.ip() == ip.to_canonical());
         if is_member {
             self.trust.name(ip);
         }

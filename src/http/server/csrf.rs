@@ -75,9 +75,9 @@ pub(crate) fn reject_rebound(
     let is_browser = headers.contains_key(header::ORIGIN)
         || headers
             .get(header::ACCEPT_LANGUAGE)
-            .is_some_and(|it| it != "*");
+            .is_some_and(|language| language != "*");
     let host = headers.get(header::HOST).filter(|_| is_browser);
-    let Some(host) = host.and_then(|it| Authority::try_from(it.as_bytes()).ok()) else {
+    let Some(host) = host.and_then(|host| Authority::try_from(host.as_bytes()).ok()) else {
         return Ok(());
     };
     let name = host.host().trim_end_matches('.').to_ascii_lowercase();
@@ -89,7 +89,7 @@ pub(crate) fn reject_rebound(
         || config
             .allowed_hosts
             .iter()
-            .any(|it| it.eq_ignore_ascii_case(&name));
+            .any(|allowed| allowed.eq_ignore_ascii_case(&name));
     if is_safe {
         return Ok(());
     }

@@ -19,7 +19,7 @@ pub(crate) async fn datacenters(context: Context, request: ApiRequest) -> Handle
         .datacenters()
         .await?
         .into_iter()
-        .map(|it| it.name);
+        .map(|listed| listed.name);
     Reply::json(&request.params, &names.collect::<Vec<_>>())
 }
 

@@ -210,7 +210,7 @@ fn verify(mut file: File, others_max: usize, current: Vec<Object>) -> io::Result
             move |on_key: &mut OnKey<'_>| load_without_keys(file, others_max, on_key).map(drop);
         Box::new(move |mut to| state.export_with_keys(key_count, keys, &mut to))
     } else {
-        Box::new(|to| Archive::unpack(file, |it| io::copy(it, to)).map(drop))
+        Box::new(|to| Archive::unpack(file, |from| io::copy(from, to)).map(drop))
     };
     Ok(Verified {
         index: archive.meta.index,

@@ -169,8 +169,8 @@ impl Layout {
 
     /// Writes the state in many small pieces, so `to` should be buffered.
     pub fn write(self, state: &State, to: &mut impl Write) -> io::Result<()> {
-        let sections = self.write_head(state, to)?;
-        sections.iter().try_for_each(|it| it.write(state, to))
+        let mut sections = self.write_head(state, to)?.into_iter();
+        sections.try_for_each(|section| section.write(state, to))
     }
 
     /// Writes what precedes the sections, and returns those.

@@ -119,7 +119,7 @@ impl Jwt {
             required.push("iss");
         }
         if !self.audiences.is_empty() || challenge.is_some() {
-            let suffix = challenge.map_or_default(|it| format!("/{it}"));
+            let suffix = challenge.map_or_default(|challenge| format!("/{challenge}"));
             let audiences = self.audiences.iter().map(|it| format!("{it}{suffix}"));
             validation.aud = Some(audiences.collect());
             required.push("aud");
