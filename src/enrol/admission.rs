@@ -294,17 +294,18 @@ impl Issuer {
         };
         let alive = || named.iter().filter(|it| it.status == MemberStatus::Alive);
         // An external node has no agent, and gossip may not know a new or a healthy node yet.
-        let is_unlisted = named.iter().all(|it| state.has_lost_name(&it.info)) && !is_weak && {
-            let now_ms = self.clock.now_ms();
-            let has_failed = state.health(name.as_str(), SERF_HEALTH) == Some(Health::Critical);
-            let id = state.node_id(name.as_str()).filter(|_| !has_failed);
-            id.is_some_and(|id| id != request.node_id)
-                || record.is_some_and(|it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS)
-        };
+        let is_unlisted =
+            named.iter().all(|member| state.has_lost_name(&member.info)) && !is_weak && {
+                let now_ms = self.clock.now_ms();
+                let has_failed = state.health(name.as_str(), SERF_HEALTH) == Some(Health::Critical);
+                let id = state.node_id(name.as_str()).filter(|_| !has_failed);
+                id.is_some_and(|id| id != request.node_id)
+                    || record.is_some_and(|it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS)
+            };
         let is_other = |info| !is_joiner(info) && !state.has_lost_name(info);
-        if is_unlisted || alive().any(|it| is_other(&it.info)) {
+        if is_unlisted || alive().any(|member| is_other(&member.info)) {
             Holder::Other
-        } else if alive().any(|it| is_joiner(&it.info)) {
+        } else if alive().any(|member| is_joiner(&member.info)) {
             Holder::Joiner
         } else {
             Holder::Nobody

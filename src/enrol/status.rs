@@ -48,8 +48,9 @@ pub struct ServerStatus {
 impl Status {
     /// Whether the servers that have answered have nothing to do with a file at this stage.
     pub fn has_other_file(&self, file: &Stage) -> bool {
-        let mut cas = self.servers.iter().flat_map(|it| &it.stage.cas);
-        self.servers.iter().any(|it| it.error.is_none()) && !cas.any(|it| file.cas.contains(it))
+        let mut cas = self.servers.iter().flat_map(|server| &server.stage.cas);
+        self.servers.iter().any(|server| server.error.is_none())
+            && !cas.any(|ca| file.cas.contains(ca))
     }
 
     /// The servers for which one at the stage `own` has to wait, each with the reason.
@@ -156,8 +157,10 @@ impl Issuer {
     pub(super) fn is_running(&self, state: &State, record: &Record) -> bool {
         let name = record.name.as_str();
         let mut named = self.gossip.named(name);
-        named.retain(|it| record.is_revoked || !state.has_lost_name(&it.info));
-        named.iter().any(|it| it.status == MemberStatus::Alive)
+        named.retain(|member| record.is_revoked || !state.has_lost_name(&member.info));
+        named
+            .iter()
+            .any(|member| member.status == MemberStatus::Alive)
             || state.health(name, SERF_HEALTH) == Some(Health::Passing)
             || named.is_empty() && self.clock.now_ms().abs_diff(record.renewed_ms) < JOINING_MS
     }

@@ -51,7 +51,7 @@ fn aws_session_name_is_valid_and_differs_between_machines() {
     for name in names {
         let is_plain = name
             .chars()
-            .all(|it| it.is_ascii_alphanumeric() || it == '-');
+            .all(|letter| letter.is_ascii_alphanumeric() || letter == '-');
         assert!(is_plain && (2..=64).contains(&name.len()), "{name}");
     }
 }
@@ -129,7 +129,8 @@ fn bytes_of_an_enrolment_are_pinned() {
         Response::OtherName("a".parse().unwrap(), "b".to_owned()),
         Response::Pending,
     ];
-    let lines = responses.map(|it| HEXLOWER.encode(&postcard::to_stdvec(&it).unwrap()) + "\n");
+    let lines =
+        responses.map(|response| HEXLOWER.encode(&postcard::to_stdvec(&response).unwrap()) + "\n");
     quorate_formats::pin_lines("enrolment-response", &lines.concat());
 }
 

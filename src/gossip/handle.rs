@@ -396,7 +396,7 @@ impl Gossip {
             let servers = table
                 .list
                 .servers()
-                .filter(|it| it.info.node_id != own && !it.is_down());
+                .filter(|member| member.info.node_id != own && !member.is_down());
             servers.map(Entry::identity).collect()
         });
         let limit = self.driver.tuning.confirmation.saturating_mul(2);

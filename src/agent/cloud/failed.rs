@@ -74,8 +74,9 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
         tick.tick().await;
         let (roster, now) = (components.gossip.roster(), sweeper.began.elapsed());
         for (old, new) in roster.changes_since(&seen) {
-            let failed =
-                new.filter(|it| it.status == MemberStatus::Failed && it.info.server().is_none());
+            let failed = new.filter(|member| {
+                member.status == MemberStatus::Failed && member.info.server().is_none()
+            });
             if let Some(node) = new.or(old).map(|member| member.info.node_id) {
                 sweeper.beyond_cloud.remove(&node);
                 sweeper.doubts.remove(&node);

@@ -97,7 +97,7 @@ mod tests {
         members.push(member(2, true, Alive));
         assert!(store(&mut memory, &members), "a server");
         // Replace all clients, because only a few are stored.
-        members.retain(|it| it.info.server().is_some());
+        members.retain(|member| member.info.server().is_some());
         members.insert(0, member(3, false, Alive));
         assert!(!store(&mut memory, &members), "a client");
         tokio::time::advance(WRITE_INTERVAL).await;

@@ -41,7 +41,9 @@ impl Catalog {
             roster.get(id).cloned().or_else(|| gossip.pruned(id))
         });
         let named = self.due.iter().flat_map(|name| gossip.named(name));
-        let members = holders.chain(named).map(|it| (it.info.node_id, it));
+        let members = holders
+            .chain(named)
+            .map(|member| (member.info.node_id, member));
         let members: Vec<Member> = members.collect::<BTreeMap<_, _>>().into_values().collect();
         let (kept_out, admitted): (Vec<Member>, Vec<Member>) = members
             .iter()
@@ -91,7 +93,7 @@ fn names(
     id: NodeId,
     member: Option<&Member>,
 ) -> impl Iterator<Item = String> + use<> {
-    let announced = member.map(|it| it.info.name.as_str().to_ascii_lowercase());
+    let announced = member.map(|known| known.info.name.as_str().to_ascii_lowercase());
     state.name_of_node(id).into_iter().chain(announced)
 }
 

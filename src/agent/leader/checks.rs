@@ -165,11 +165,17 @@ async fn pings_work(raft: &Raft, gossip: &Gossip) -> bool {
         return true;
     }
     voters.sort_by_key(|it| it.status != MemberStatus::Alive);
-    let mut witnesses: Vec<NodeId> = voters.iter().map(|it| it.info.node_id).collect();
+    let mut witnesses: Vec<NodeId> = voters.iter().map(|voter| voter.info.node_id).collect();
     let roster = gossip.roster();
-    let clients = roster.iter().filter(|it| it.info.server().is_none());
+    let clients = roster
+        .iter()
+        .filter(|member| member.info.server().is_none());
     let clients = clients.filter(|it| it.status == MemberStatus::Alive);
-    witnesses.extend(clients.take(WITNESSES_MAX).map(|it| it.info.node_id));
+    witnesses.extend(
+        clients
+            .take(WITNESSES_MAX)
+            .map(|client| client.info.node_id),
+    );
     for witness in witnesses {
         if gossip.answers(witness).await {
             return true;

@@ -121,12 +121,12 @@ impl StaleNodes {
         nodes.retain(|node| has_agent(state, node));
         let statuses: BTreeMap<_, _> = members
             .iter()
-            .map(|it| (it.info.node_id, it.status))
+            .map(|member| (member.info.node_id, member.status))
             .collect();
         let status = |id: NodeId| statuses.get(&id).copied();
         // The ids under which the catalog has the names of live members.
         let taken_over: BTreeSet<_> = alive(members)
-            .filter_map(|it| state.node_id(it.info.name.as_str()))
+            .filter_map(|member| state.node_id(member.info.name.as_str()))
             .collect();
         self.observe(nodes.iter().map(|node| node.id), |id| status(id).is_none());
         self.on_consul.clear();

@@ -135,7 +135,7 @@ async fn keys_of_servers(components: &Components) -> Option<Keys> {
         return keys_of(components.router.ask(call::gossip_keys()).await.ok()?);
     }
     let others = other_servers(&members, components.gossip.own().node_id);
-    let addresses = others.filter_map(|it| Some(it.info.server()?.rpc_addr));
+    let addresses = others.filter_map(|server| Some(server.info.server()?.rpc_addr));
     let asked =
         addresses.map(|to| call::gossip_keys().send(components.router.pool(), to, KEYS_TIMEOUT));
     let all: Vec<Keys> = join_all(asked)

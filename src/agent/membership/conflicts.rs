@@ -106,8 +106,9 @@ fn has_moved(gossip: &Gossip, conflict: &Conflict) -> bool {
     let theirs = &conflict.theirs;
     let is_admitted = |name: &quorate_base::types::NodeName| {
         let members = gossip.named(name.as_str());
-        (members.iter())
-            .any(|it| Some(it.info.node_id) == theirs.node_id && it.info.gossip_addr == theirs.addr)
+        (members.iter()).any(|member| {
+            Some(member.info.node_id) == theirs.node_id && member.info.gossip_addr == theirs.addr
+        })
     };
     conflict.kind == ConflictKind::NodeId
         && !conflict.own
@@ -216,9 +217,9 @@ pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Readin
 /// Whether the members at an address are clients, and there is one.
 fn has_only_clients<'a>(ip: IpAddr, members: impl Iterator<Item = &'a Member>) -> bool {
     let mut there = members
-        .filter(|it| it.info.gossip_addr.ip() == ip)
+        .filter(|member| member.info.gossip_addr.ip() == ip)
         .peekable();
-    there.peek().is_some() && there.all(|it| it.info.server().is_none())
+    there.peek().is_some() && there.all(|member| member.info.server().is_none())
 }
 
 fn latest(

@@ -65,7 +65,12 @@ pub(crate) async fn run(mut members: watch::Receiver<Roster>, left: Departures) 
 /// The members that are new and already down, and then all other changes.
 fn compare<'a>(logged: &'a Roster, now: &'a Roster) -> (Vec<Change<'a>>, Vec<Change<'a>>) {
     now.changes_since(logged)
-        .filter_map(|(old, new)| Some((old.map(|it| (it.info.generation, it.status)), new?)))
+        .filter_map(|(old, new)| {
+            Some((
+                old.map(|before| (before.info.generation, before.status)),
+                new?,
+            ))
+        })
         .partition(|(before, member)| {
             before.is_none() && matches!(member.status, MemberStatus::Failed | MemberStatus::Left)
         })
@@ -117,7 +122,8 @@ mod tests {
         let members = [(1, Failed), (2, Failed), (3, Left), (4, Alive)];
         let now = Roster::of(&members.map(|(n, status)| server(n, &format!("s{n}"), status)));
         let (down, changes) = compare(&logged, &now);
-        let names = [down, changes].map(|all| short_list(all.iter().map(|it| &it.1.info.name)));
+        let names =
+            [down, changes].map(|all| short_list(all.iter().map(|change| &change.1.info.name)));
         assert_eq!(names, ["s2, s3", "s1, s4"]);
     }
 }

@@ -394,8 +394,9 @@ impl Router {
             while members.changed().await.is_ok() {
                 let now = Arc::clone(&members.borrow_and_update());
                 let failed = now.iter().filter(|it| it.status == MemberStatus::Failed);
-                let failed: Vec<_> = failed.map(|it| it.info.node_id).collect();
-                let ended = alive_servers(&before).filter(|it| failed.contains(&it.0.info.node_id));
+                let failed: Vec<_> = failed.map(|member| member.info.node_id).collect();
+                let ended =
+                    alive_servers(&before).filter(|server| failed.contains(&server.0.info.node_id));
                 for (_, role) in ended {
                     pool.close(role.rpc_addr);
                     bulk.close(role.rpc_addr);

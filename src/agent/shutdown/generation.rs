@@ -57,6 +57,8 @@ fn higher(own: &Announcement, conflict: &Conflict) -> Option<u64> {
 /// and this one's data may be outdated.
 fn was_admitted(gossip: &Gossip, own: &Announcement) -> bool {
     let members = gossip.members();
-    let mut others = members.iter().filter(|it| it.info.node_id != own.node_id);
-    others.any(|it| it.info.cluster.is_some())
+    let mut others = members
+        .iter()
+        .filter(|member| member.info.node_id != own.node_id);
+    others.any(|member| member.info.cluster.is_some())
 }

@@ -36,7 +36,10 @@ impl Deferred {
     /// merged later. Does nothing if the member has no cluster, if a list from its cluster is
     /// already stored, or if `CLUSTERS_MAX` lists are stored.
     pub(super) fn add(&mut self, info: Announcement, renewal: u32) {
-        if info.cluster.is_some_and(|it| !self.0.contains_key(&it)) {
+        if info
+            .cluster
+            .is_some_and(|cluster| !self.0.contains_key(&cluster))
+        {
             let (from, others) = (Record::alive(info, renewal), Vec::new());
             self.add_list(MemberList { from, others });
         }

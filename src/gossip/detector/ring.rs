@@ -26,7 +26,9 @@ impl RingProbe {
     ///
     /// Suspects are skipped, so that neighbours that fail together are found one second apart.
     pub(super) fn start(list: &List, retry: Instant, is_suspect: impl Fn(NodeId) -> bool) -> Self {
-        let next = list.successors().find(|it| !is_suspect(it.info.node_id));
+        let next = list
+            .successors()
+            .find(|entry| !is_suspect(entry.info.node_id));
         let next = next.filter(|_| list.size() > OTHERS_MIN);
         next.map_or_else(Self::default, |next| Self {
             awaited: Some(next.identity()),

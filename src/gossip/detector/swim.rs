@@ -138,7 +138,7 @@ impl Swim {
             // A new member probes before all have heard of it, and would suspect those. A process
             // that another has replaced gets no answer, so that it finds out.
             let is_replaced = (table.list.get(src.node_id))
-                .is_some_and(|it| it.info.generation >= src.life.generation);
+                .is_some_and(|entry| entry.info.generation >= src.life.generation);
             if let (Message::Ping(number), true) = (&header.message, is_for_process && !is_replaced)
             {
                 self.send_with(src, Message::Ack(*number), &[]);
@@ -384,7 +384,7 @@ impl Swim {
         // `List::servers` lacks those that this step has added, which for a new agent are all. This
         // walk is rare, or comes with an exchange of lists that costs more.
         let up = table.list.iter().filter(|it| !it.is_down());
-        let servers = up.filter(|it| it.info.server().is_some());
+        let servers = up.filter(|entry| entry.info.server().is_some());
         let servers = servers.map(Entry::identity).take(SERVERS_CONTACTED);
         let own = self.identity();
         for server in servers.filter(|it| *it != own) {

@@ -111,7 +111,7 @@ pub(crate) async fn operate<F: Future<Output = BTreeSet<String>>>(
 fn alive(driver: &Driver) -> Vec<Arc<Announcement>> {
     let members = driver.published.members();
     let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
-    alive.map(|it| Arc::clone(&it.info)).collect()
+    alive.map(|member| Arc::clone(&member.info)).collect()
 }
 
 /// Returns the steps of a change, and turns the answer of each member that cannot take them into an

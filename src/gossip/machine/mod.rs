@@ -437,7 +437,7 @@ impl Machine {
                 .table
                 .list
                 .servers()
-                .filter(|it| it.info.gossip_addr == from);
+                .filter(|entry| entry.info.gossip_addr == from);
             let left = there.find(|it| it.member().status == MemberStatus::Left);
             self.locked_out = left.map(Entry::identity).or(self.locked_out);
         }
@@ -448,7 +448,7 @@ impl Machine {
     pub(crate) fn doubt_keys(&mut self, addr: SocketAddr) {
         let mut up = self.table.list.iter().filter(|it| !it.is_down());
         let host = addr.ip().to_canonical();
-        self.effects.doubts_keys |= up.any(|it| it.info.gossip_addr.ip() == host);
+        self.effects.doubts_keys |= up.any(|entry| entry.info.gossip_addr.ip() == host);
     }
 
     pub(crate) fn counters(&self) -> Counters {

@@ -148,7 +148,7 @@ impl List {
     /// The servers of the roster.
     pub(crate) fn servers(&self) -> impl Iterator<Item = &Entry> {
         let servers = self.roster.servers().iter();
-        servers.filter_map(|it| self.get(it.info.node_id))
+        servers.filter_map(|server| self.get(server.info.node_id))
     }
 
     /// Whether users see the entry. Members that are marked for removal are hidden. A client that
@@ -171,7 +171,7 @@ impl List {
     pub(super) fn same_name(&self, info: &Announcement) -> impl Iterator<Item = &Entry> {
         let own_id = info.node_id;
         self.named(info.name.as_str())
-            .filter(move |it| it.info.node_id != own_id)
+            .filter(move |entry| entry.info.node_id != own_id)
     }
 
     /// All members with this name, in any case.

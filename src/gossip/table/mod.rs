@@ -124,7 +124,8 @@ impl Table {
         if let Some(own) = self.list.get(info.node_id) {
             self.list.insert(own.with(Arc::new(info)));
         }
-        for foreign in self.find(|it| it.info.cluster.zip(ours).is_some_and(|(a, b)| a != b)) {
+        for foreign in self.find(|entry| entry.info.cluster.zip(ours).is_some_and(|(a, b)| a != b))
+        {
             self.prune(foreign);
         }
         self.pending.spread.push(node_id);
@@ -273,8 +274,11 @@ impl Table {
         // Skip this if the new member is down. Members that are down bypass the name check, so the
         // name may rightfully belong to the live member.
         if record.state != State::Down {
-            let holders = self.list.same_name(&record.info).filter(|it| !it.is_down());
-            let holders = holders.filter(|it| it.info.node_id != self.list.own().node_id);
+            let holders = self
+                .list
+                .same_name(&record.info)
+                .filter(|holder| !holder.is_down());
+            let holders = holders.filter(|holder| holder.info.node_id != self.list.own().node_id);
             for holder in holders.map(Entry::identity).collect::<Vec<_>>() {
                 self.mark_down(&holder);
             }
@@ -282,7 +286,7 @@ impl Table {
         // A scaling group that reuses its names would otherwise fill the list with hidden entries.
         let former = self.list.same_name(&record.info);
         let former = former.filter(|it| self.is_long_replaced(it));
-        for node_id in former.map(|it| it.info.node_id).collect::<Vec<_>>() {
+        for node_id in former.map(|holder| holder.info.node_id).collect::<Vec<_>>() {
             self.list.remove(node_id);
         }
         let identity = record.identity();
@@ -389,9 +393,12 @@ impl Table {
             let down = self.list.down(status);
             let oldest = || down.iter().filter_map(|(_, id)| self.list.get(*id));
             let expired = oldest().take_while(|it| it.is_expired(self.now, self.failed_kept));
-            let clients = oldest().filter(|it| it.info.server().is_none());
+            let clients = oldest().filter(|entry| entry.info.server().is_none());
             let surplus = clients.take(down.len().saturating_sub(DOWN_MAX));
-            let removed: Vec<_> = expired.chain(surplus).map(|it| it.info.node_id).collect();
+            let removed: Vec<_> = expired
+                .chain(surplus)
+                .map(|entry| entry.info.node_id)
+                .collect();
             for node_id in removed {
                 self.list.remove(node_id);
                 self.claims.take(self.now, node_id);

@@ -85,7 +85,10 @@ impl Roster {
         }
         let is_server = |it: &&Member| it.info.server().is_some();
         if old.iter().chain(new).any(|it| is_server(&it)) {
-            let others = self.servers.iter().filter(|it| it.info.node_id != node_id);
+            let others = self
+                .servers
+                .iter()
+                .filter(|server| server.info.node_id != node_id);
             self.servers = sorted(others.chain(new.filter(is_server)).cloned().collect());
         }
     }

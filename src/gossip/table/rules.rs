@@ -104,8 +104,11 @@ fn admit_cluster(list: &List, info: &Announcement) -> Verdict {
     }
     // This agent has no cluster id of its own, so `ours` is the id that other members announced.
     // Refuse a different id while any other member still belongs to `ours`.
-    let mut others = list.iter().filter(|it| it.info.node_id != info.node_id);
-    let other = others.find(|it| it.info.cluster == ours && it.status() != MemberStatus::Left);
+    let mut others = list
+        .iter()
+        .filter(|entry| entry.info.node_id != info.node_id);
+    let other =
+        others.find(|entry| entry.info.cluster == ours && entry.status() != MemberStatus::Left);
     other.map_or(Ok(()), |other| {
         refuse(list, ConflictKind::AmbiguousCluster, &other.info, info)
     })

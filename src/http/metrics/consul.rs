@@ -57,7 +57,7 @@ pub(super) fn gauges(node: &dyn Node, own: &Own) -> Vec<Gauge> {
     let members = node.members();
     for (name, is_server) in [("members.clients", false), ("members.servers", true)] {
         let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
-        let of_role = alive.filter(|it| it.info.server().is_some() == is_server);
+        let of_role = alive.filter(|member| member.info.server().is_some() == is_server);
         let count = of_role.fold(0.0, |count, _| count + 1.0);
         all.push(Gauge::new(name, count, "Members that are alive").with("datacenter", datacenter));
     }

@@ -26,7 +26,10 @@ async fn resolves(n: u8, hosts: &[u8]) {
     // The leader waits for a minute.
     within(Duration::from_secs(100), &what, || async {
         let answers = dns::ask(Net::api(n), "web.service.consul.").await?.answers;
-        let mut found: Vec<_> = answers.iter().map(|it| it.data.to_string()).collect();
+        let mut found: Vec<_> = answers
+            .iter()
+            .map(|answer| answer.data.to_string())
+            .collect();
         found.sort();
         (found == wanted).then_some(())
     })

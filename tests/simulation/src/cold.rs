@@ -149,7 +149,7 @@ impl Cold {
         // A server founds nothing before its first attempt at each listed address has ended.
         let is_held_up = |it: &Computer| {
             let sources = it.with(|node| node.why().sources).unwrap_or_default();
-            sources.iter().any(|it| it.busy_for.is_some())
+            sources.iter().any(|source| source.busy_for.is_some())
         };
         if self.world.computers.iter().any(knows_leader) {
             self.led_ms = Some(waits);

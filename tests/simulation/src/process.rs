@@ -248,8 +248,15 @@ impl Service {
                 None => sleep(RESTART_AFTER / 4).await,
             }
         };
-        let platform = self.role.security.as_ref().map(|it| it.platform());
-        let store = self.vendor.as_ref().map(|it| it.records().store.clone());
+        let platform = self
+            .role
+            .security
+            .as_ref()
+            .map(|security| security.platform());
+        let store = self
+            .vendor
+            .as_ref()
+            .map(|vendor| vendor.records().store.clone());
         let io = self
             .host
             .discovery(platform.zip(self.proof.instance), store.unwrap_or_default());
@@ -310,7 +317,7 @@ impl Service {
             internals,
             started: story::now(),
             id: info.node_id,
-            raft_id: info.server().map(|it| it.raft_id),
+            raft_id: info.server().map(|role| role.raft_id),
             api: agent.api(),
         };
         let in_use = Arc::downgrade(&running.node);

@@ -191,7 +191,7 @@ impl Run {
                     it.with(|node| {
                         node.members()
                             .iter()
-                            .any(|it| is_victim(it.info.name.as_str()))
+                            .any(|member| is_victim(member.info.name.as_str()))
                     }) != Some(true)
                 })
         });

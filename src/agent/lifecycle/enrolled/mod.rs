@@ -174,7 +174,7 @@ impl CredentialRenewer {
     async fn ask_for_changes(&mut self) -> Option<()> {
         let (gossip, members) = (&self.components.gossip, self.components.gossip.servers());
         let announced = alive_servers(&members).map(|(it, _)| &it.info);
-        let servers = announced.map(|it| (it.node_id, it.generation, it.version));
+        let servers = announced.map(|server| (server.node_id, server.generation, server.version));
         let servers: Vec<_> = servers.collect();
         if servers != self.servers {
             self.servers = servers;

@@ -289,8 +289,8 @@ fn known_servers(components: &Components) -> BTreeMap<SocketAddr, SocketAddr> {
         .into_iter()
         .map(|(_, to)| (SocketAddr::new(to.ip(), port), to));
     let members = components.gossip.servers();
-    let info = members.iter().map(|it| &it.info);
-    let in_gossip = info.filter_map(|it| Some((it.gossip_addr, it.server()?.rpc_addr)));
+    let info = members.iter().map(|member| &member.info);
+    let in_gossip = info.filter_map(|server| Some((server.gossip_addr, server.server()?.rpc_addr)));
     in_raft.chain(in_gossip).collect()
 }
 
@@ -317,7 +317,8 @@ async fn fetch_keys(components: &Components, evidence: &Evidence, has_mismatch: 
     let mut known = known_servers(components);
     known.retain(|_, _| has_mismatch);
     let members = components.gossip.members();
-    let is_alive = |addr: &SocketAddr| alive(&members).any(|it| it.info.gossip_addr == *addr);
+    let is_alive =
+        |addr: &SocketAddr| alive(&members).any(|member| member.info.gossip_addr == *addr);
     let listed = evidence.listed.iter().filter(|it| !known.contains_key(it));
     let listed = listed.map(|it| {
         (

@@ -286,7 +286,7 @@ impl Datacenters {
         });
         let mut servers: Vec<Member> = servers.collect();
         // Live ones first, because the receiver keeps a limited number, and one for each address.
-        servers.sort_by_cached_key(|it| (it.status, it.info.name.clone()));
+        servers.sort_by_cached_key(|server| (server.status, server.info.name.clone()));
         servers
     }
 
@@ -314,7 +314,7 @@ impl Datacenters {
         let listed = self.listed().into_iter().filter(|it| it.name == name);
         let server = listed
             .flat_map(|it| it.servers)
-            .find(|it| it.info.name.as_str().eq_ignore_ascii_case(node));
+            .find(|server| server.info.name.as_str().eq_ignore_ascii_case(node));
         if let Some(server) = server {
             let to = Contact {
                 addr: server.info.gossip_addr,
@@ -407,7 +407,7 @@ impl Datacenters {
         }
         let (members, others) = (self.inputs.gossip.servers(), self.live_neighbours());
         let mut neighbours = lock(&self.neighbours);
-        let is_member = |id: &NodeId| members.iter().any(|it| it.info.node_id == *id);
+        let is_member = |id: &NodeId| members.iter().any(|member| member.info.node_id == *id);
         neighbours.asked.retain(|id, _| is_member(id));
         neighbours.turn = neighbours.turn.wrapping_add(1);
         let turn = neighbours.turn.checked_rem(others.len());

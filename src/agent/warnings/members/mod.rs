@@ -88,7 +88,7 @@ pub(super) async fn run(components: &Components) {
             .filter(|(_, it)| it.failures > 1 && it.is_recent());
         let names = unreachable
             .filter_map(|(id, _)| members.get(*id))
-            .map(|it| format!("{} at {}", it.info.name, it.info.gossip_addr));
+            .map(|member| format!("{} at {}", member.info.name, member.info.gossip_addr));
         warnings.set(WarningCode::MemberUnreachable, warning(&short_list(names)));
     }
 }
@@ -97,7 +97,7 @@ pub(super) async fn run(components: &Components) {
 fn add_new(open: &mut BTreeMap<NodeId, Attempts>, before: &Roster, now: &Roster) {
     for (old, new) in now.changes_since(before) {
         let Some(new) = new else { continue };
-        let old = old.filter(|it| it.info.generation == new.info.generation);
+        let old = old.filter(|before| before.info.generation == new.info.generation);
         if old.is_none() {
             open.remove(&new.info.node_id);
         }

@@ -69,7 +69,7 @@ impl Hints {
         let answering = links.filter(|link| link.silent_hours.is_none());
         let mentions = answering.flat_map(|link| {
             let servers = link.servers.iter().take(SERVERS_MAX);
-            servers.map(|it| (link.name.clone(), link.cluster, it.info.gossip_addr))
+            servers.map(|server| (link.name.clone(), link.cluster, server.info.gossip_addr))
         });
         self.reports.insert(by.clone(), mentions.collect());
     }

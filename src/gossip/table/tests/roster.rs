@@ -46,7 +46,9 @@ fn roster_and_its_changes_follow_the_entries() {
         table.list.take_changed();
         let (roster, members) = (table.list.roster(), table.list.members());
         assert_eq!(*roster.sorted(), *members);
-        let servers = members.iter().filter(|it| it.info.server().is_some());
+        let servers = members
+            .iter()
+            .filter(|member| member.info.server().is_some());
         assert!(roster.servers().iter().eq(servers));
         let failed = members
             .iter()
@@ -56,7 +58,8 @@ fn roster_and_its_changes_follow_the_entries() {
         assert_eq!(table.list.size(), up.count());
         for (old, new) in roster.changes_since(&seen) {
             assert_eq!(
-                old.and_then(|it| copy.remove(&it.info.node_id)).as_ref(),
+                old.and_then(|member| copy.remove(&member.info.node_id))
+                    .as_ref(),
                 old
             );
             copy.extend(new.map(|it: &Member| (it.info.node_id, it.clone())));

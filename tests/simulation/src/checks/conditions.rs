@@ -225,7 +225,7 @@ fn has_missed_a_move(computer: &Computer, view: &View<'_>) -> bool {
     let members = members.flatten().unwrap_or_default();
     let mut known = members
         .iter()
-        .filter(|it| it.info.server().is_some())
+        .filter(|member| member.info.server().is_some())
         .peekable();
     known.peek().is_some()
         && known.all(|it| {

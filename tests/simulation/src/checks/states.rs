@@ -191,7 +191,7 @@ pub fn agent_nodes(state: &State) -> Vec<(CatalogNode, Health)> {
     };
     let checks = checks
         .iter()
-        .filter(|it| it.check.id == quorate_state::SERF_HEALTH);
+        .filter(|entry| entry.check.id == quorate_state::SERF_HEALTH);
     let health: BTreeMap<_, _> = checks
         .map(|it| (it.node.as_str(), it.check.status))
         .collect();
