@@ -178,10 +178,18 @@ fn verify(file: &Path) -> Result<(), Failure> {
     loaded.map(drop).map_err(Failure::context(FAILED))
 }
 
+/// A survivor is about to restart. It may count as ready for up to a second after the loss of its
+/// quorum, but it has no leader.
+async fn successor_serves(client: &Client) -> bool {
+    let leader = client.get_json::<String>("/v1/status/leader", &[]).await;
+    leader.is_ok_and(|address| !address.is_empty())
+        && client.get("/v1/status/ready", "", &[]).await.is_ok()
+}
+
 /// Restores the file once the successor serves. The server then lets the clients in.
 async fn restore(client: &Client, file: &Path, world: &mut World) -> Result<(), Failure> {
     let ready = async {
-        while client.get("/v1/status/ready", "", &[]).await.is_err() {
+        while !successor_serves(client).await {
             sleep(POLL_INTERVAL).await;
         }
     };
