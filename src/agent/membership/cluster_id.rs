@@ -57,8 +57,9 @@ pub(crate) struct Membership {
     writing: Mutex<()>,
     /// Whether the agent left the cluster in its last run, and has had no leader since.
     pub(crate) has_left: AtomicBool,
-    /// Whether the data directory may have a succession that this server has to finish.
-    pub(crate) is_succession_due: AtomicBool,
+    /// Whether the data directory may have a succession that this server has to finish before it
+    /// restarts. Locked while that record is read or written.
+    pub(crate) is_succession_due: Mutex<bool>,
 }
 
 impl Membership {
@@ -71,7 +72,7 @@ impl Membership {
             strays: BTreeSet::new(),
             writing: Mutex::new(()),
             has_left: AtomicBool::new(false),
-            is_succession_due: AtomicBool::new(true),
+            is_succession_due: Mutex::new(true),
         }
     }
 

@@ -9,7 +9,6 @@ mod survey;
 mod survivor;
 mod words;
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -68,11 +67,8 @@ impl Components {
 
     /// Goes on with the succession that this server has stored, if there is one.
     pub(super) async fn resume_succession(&self) {
-        let is_due = &self.membership.is_succession_due;
-        let Some(raft) = self
-            .raft()
-            .filter(|_| is_due.swap(false, Ordering::Relaxed))
-        else {
+        let mut is_due = self.membership.is_succession_due.lock().await;
+        let Some(raft) = self.raft().filter(|_| *is_due) else {
             return;
         };
         let command = Command {
@@ -80,9 +76,8 @@ impl Components {
             raft,
         };
         let is_done = Box::pin(command.resume()).await;
-        if !matches!(is_done, Ok(true)) {
-            is_due.store(true, Ordering::Relaxed);
-        }
+        *is_due = !matches!(is_done, Ok(true));
+        drop(is_due);
         if let Err(error) = is_done {
             warn!(target: "agent", error = %chain(&error), "cannot finish the recovery, will retry");
             sleep(SHARE_INTERVAL).await;
@@ -109,9 +104,7 @@ impl Command<'_> {
                 ..
             } if survivors.is_empty() => {
                 if succession.data == Data::File {
-                    self.remember(succession).await?;
-                    let is_due = &self.components.membership.is_succession_due;
-                    is_due.store(true, Ordering::Relaxed);
+                    self.remember(succession, true).await?;
                 }
                 Box::pin(self.carry_out(succession)).await
             }
@@ -134,7 +127,8 @@ impl Command<'_> {
                 self.tell(survey, *best, SurvivorStep::Continue).await
             }
             _ => {
-                self.remember(succession).await?;
+                // Until its restart this server has the old cluster, and would take the record for done.
+                self.remember(succession, false).await?;
                 self.give_up(survey).await
             }
         }
@@ -203,7 +197,10 @@ impl Command<'_> {
         })
     }
 
-    async fn remember(&self, succession: &Succession) -> Result<(), NodeError> {
+    /// Stores the succession. Unless it `is_due_now`, only the next start goes on with it.
+    async fn remember(&self, succession: &Succession, is_due_now: bool) -> Result<(), NodeError> {
+        let mut is_due = self.components.membership.is_succession_due.lock().await;
+        *is_due = is_due_now;
         let (dir, succession) = (&self.components.dir, succession.clone());
         let stored = dir.work(move |dir| dir.store(SUCCESSION, &succession));
         stored.await.map_err(failed)
