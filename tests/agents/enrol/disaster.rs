@@ -256,7 +256,8 @@ async fn revoked_clients_of_a_later_cluster_hold_up_no_restore() {
     let (server, client) = (&region.servers[0], region.clients[0].addr());
     server.logged("restore-waiting").await;
     let join = format!("/v1/agent/join/{client}?token={}", region.token);
-    server.put(&join, "").await;
+    // If the clients have already found the server, it restarts to ignore them.
+    server.try_put(&join, "").await;
     server.logged("ignoring clients of other clusters").await;
 }
 
