@@ -8,7 +8,7 @@ use quorate_base::types::ClusterId;
 
 use super::backups::{explains, first_answer};
 use super::lost_quorum::{data, has_data, kill_with_one_behind, three_with_data};
-use crate::support::{Agent, World, lead, quorate, ready, throughout, vote};
+use crate::support::{Agent, World, eventually, lead, quorate, ready, throughout, vote};
 
 fn has_kept_its_data(world: &World, n: u8) -> bool {
     let mut entries = data(world, n).read_dir().unwrap();
@@ -44,7 +44,13 @@ async fn best_survivor_continues_and_the_other_rejoins_by_itself() {
     for words in ["No answer from: n3, n4, n5", "continue from n2"] {
         assert!(output.contains(words), "{output}");
     }
-    servers[0].logged("setting this server's data aside").await;
+    // Until its restart, it answers stale reads from its own data, which lacks the late write.
+    eventually("n1 has left the old cluster", || async {
+        let (_, own) = servers[0].try_get("/v1/agent/self").await?;
+        let own: serde_json::Value = serde_json::from_str(&own).ok()?;
+        (own["Stats"]["quorate"]["cluster_id"] != old).then_some(())
+    })
+    .await;
     for server in &servers[..2] {
         assert_eq!(first_answer(server, "late").await, "2");
     }
