@@ -162,8 +162,12 @@ impl Fleet {
         self.agent(dc, n, flags)
     }
 
+    fn join_token(&self, dc: usize) -> String {
+        self.templates[dc].lock().unwrap().join_token.clone()
+    }
+
     fn client(&self, dc: usize, n: u8, service: &str) -> Agent {
-        let token = self.templates[dc].lock().unwrap().join_token.clone();
+        let token = self.join_token(dc);
         let service = format!("-hcl=services {{ name = {service:?} }}");
         self.agent(dc, n, vec![format!("-join-token={token}"), service])
     }
@@ -229,12 +233,19 @@ impl Fleet {
         true
     }
 
-    async fn resolves(&self, dc: usize, client: &Agent) {
+    /// Starts a client, and waits until it resolves the other datacenter. A rotation of the secret
+    /// file ends all join tokens, so a client that starts just then may be refused instead.
+    async fn passing_client(&self, dc: usize, n: u8) -> Agent {
+        let (token, client) = (self.join_token(dc), self.client(dc, n, "job"));
+        let is_outdated = || {
+            self.join_token(dc) != token && client.log_text().contains("the join token is unknown")
+        };
         let what = format!("{} resolves the other datacenter", client.addr());
         eventually(&what, || async {
-            self.look_up(dc, client).await.then_some(())
+            (self.look_up(dc, &client).await || is_outdated()).then_some(())
         })
         .await;
+        client
     }
 
     /// Replaces the passing client of a datacenter for ever. In turn one leaves, one is killed, and
@@ -244,8 +255,7 @@ impl Fleet {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         tick.reset();
         for (turn, n) in PASSING_CLIENTS.cycle().enumerate() {
-            let mut client = self.client(dc, n, "job");
-            self.resolves(dc, &client).await;
+            let mut client = self.passing_client(dc, n).await;
             tick.tick().await;
             match (turn % 3, &self.net) {
                 (0, _) => client.signal("TERM").await,

@@ -109,8 +109,7 @@ async fn rotations_new_servers_and_a_restore_cost_the_clients_nothing() {
         fleet.snapshot("restore", &servers).await;
         for (dc, servers) in servers.iter().enumerate() {
             fleet.run(&servers[0], &["secure-join", "rotate-ca"]).await;
-            let newcomer = fleet.client(dc, STEADY_CLIENT + 1, "job");
-            fleet.resolves(dc, &newcomer).await;
+            let _newcomer = fleet.passing_client(dc, STEADY_CLIENT + 1).await;
             fleet.has_retired(&servers[0], &old_root, &old_key).await;
         }
         // After a restore, a leader gives the nodes that are no members 15 s.
