@@ -251,7 +251,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
     // The definitions of all commands take over a megabyte, which an agent would hold for good.
     let is_agent = words.get(1).is_some_and(|word| word == AGENT);
     let mut command = if is_agent {
-        with_agent(root())
+        complete(root().subcommand(quorate_config::command()))
     } else {
         command()
     };
@@ -301,17 +301,16 @@ fn command() -> clap::Command {
     // Call `augment_subcommands` before setting `about`, because that call overwrites `about` with
     // the doc comment of `Command`.
     let root = Command::augment_subcommands(root()).about(ABOUT);
-    help::grouped(with_agent(
-        root.subcommands([preflight::command(), setup::command()]),
-    ))
+    help::grouped(complete(root.subcommands([
+        preflight::command(),
+        setup::command(),
+        quorate_config::command(),
+        explain::command(),
+    ])))
 }
 
-/// Adds the commands that take an agent's flags, and completes the definition.
-fn with_agent(root: clap::Command) -> clap::Command {
-    let mut root = root
-        .subcommand(quorate_config::command())
-        .subcommand(explain::command());
-    // Make clap compute each subcommand's full name, such as `quorate kv get`, for usage messages.
+/// Makes clap compute each subcommand's full name, such as `quorate kv get`, for usage messages.
+fn complete(mut root: clap::Command) -> clap::Command {
     root.build();
     root
 }

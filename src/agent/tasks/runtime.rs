@@ -4,6 +4,7 @@
 //! same runtime would wait for all of them. Between two runtimes, the operating system is fair.
 
 use std::sync::{Once, OnceLock};
+use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::context::TokioContext;
@@ -13,11 +14,17 @@ use tokio_util::context::TokioContext;
 /// start only when they are needed.
 const BLOCKING_THREADS_MAX: usize = 16_384;
 
+/// An idle agent checks some file every few seconds. With tokio's ten seconds, those threads would
+/// never end, and each holds pages of its own in the allocator.
+const BLOCKING_THREAD_IDLE_MAX: Duration = Duration::from_millis(250);
+
 /// Prepares a runtime for agents.
 pub fn runtime_builder() -> Builder {
     let mut builder = Builder::new_multi_thread();
     builder
         .max_blocking_threads(BLOCKING_THREADS_MAX)
+        .thread_keep_alive(BLOCKING_THREAD_IDLE_MAX)
+        .on_thread_stop(|| mimalloc::collect(true))
         .enable_all();
     builder
 }
@@ -54,7 +61,7 @@ pub fn as_client<F: Future>(client: F) -> TokioContext<F> {
 #[expect(clippy::infinite_loop, reason = "it ends with the process")]
 async fn return_free_pages() {
     loop {
-        quorate_base::host::sleep_to_tick(std::time::Duration::from_secs(10)).await;
+        quorate_base::host::sleep_to_tick(Duration::from_secs(10)).await;
         mimalloc::collect(true);
     }
 }
