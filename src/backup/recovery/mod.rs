@@ -93,6 +93,8 @@ pub enum Obstacle {
     ServersRun(Vec<String>),
     /// This cluster has replaced the server's, and has a leader.
     SuccessorRuns(ClusterId),
+    /// This fork of the server's cluster has a leader, so a recovery would make two clusters.
+    ForkRuns(ClusterId),
     /// This cluster and the server's both have a leader, and each has replaced the other.
     ReplacedEachOther(ClusterId),
     /// The store names a successor, and the old cluster has no leader that could challenge it.
@@ -213,6 +215,11 @@ pub fn plan(facts: &Facts, choice: Choice) -> Result<Plan, Obstacle> {
     }
 }
 
+/// Whether `other` is a later cluster of `own`'s lineage, or a fork with the same number.
+pub fn has_caught_up(other: ClusterId, own: ClusterId) -> bool {
+    other != own && other.successor(0).succeeds(own)
+}
+
 fn require(condition: bool, obstacle: Obstacle) -> Result<(), Obstacle> {
     condition.then_some(()).ok_or(obstacle)
 }
@@ -278,6 +285,10 @@ impl Planner<'_> {
         let best = member.best().ok_or(Obstacle::NoData)?;
         if member.missing().len() * 2 < best.voters.len() && !choice.is_forced {
             return require(member.is_held(), Obstacle::MajorityAnswers).map(|()| Plan::Release);
+        }
+        let mut others = member.led.difference(&facts.released);
+        if let Some(fork) = others.find(|other| has_caught_up(**other, member.cluster)) {
+            return Err(Obstacle::ForkRuns(*fork));
         }
         let survivors = member.servers.iter();
         let survivors = survivors
@@ -420,8 +431,7 @@ impl Planner<'_> {
             _ => facts.strangers.clone(),
         };
         require(!lost.is_empty(), Obstacle::NothingLost)?;
-        // A fork has the same number as this cluster.
-        let is_later = |other: &&ClusterId| **other != own && other.successor(0).succeeds(own);
+        let is_later = |other: &&ClusterId| has_caught_up(**other, own);
         let is_named = choice.cluster.is_some() || !facts.held.is_empty();
         self.check_none_is_later(lost.iter().find(is_later).filter(|_| !is_named))?;
         let takes_store =

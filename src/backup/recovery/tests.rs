@@ -55,6 +55,7 @@ fn with_servers(servers: Vec<Survivor>) -> Facts {
         servers,
         unasked: Vec::new(),
         successor: None,
+        led: BTreeSet::new(),
         has_moved: false,
         is_fenced: false,
         obeys_store: true,
@@ -140,6 +141,21 @@ fn majority_that_answers_is_not_recovered_and_gets_its_held_servers_back() {
     assert_eq!(plan(&facts, Choice::default()), Ok(Plan::Release));
     member(&mut facts).servers[1].has_leader = true;
     assert_eq!(plan(&facts, FORCED), Ok(Plan::Release));
+}
+
+#[test]
+fn lost_quorum_is_not_recovered_beside_a_fork_that_has_a_leader() {
+    let [own, fork] = [OLD.successor(0), OLD.successor(1 << 64)];
+    let mut facts = with_servers(vec![survivor(1, 3, at(1, 5))]);
+    member(&mut facts).cluster = own;
+    member(&mut facts).led = [OLD, OTHER].into();
+    assert_eq!(succession(&facts, Choice::default()).old, own);
+    for other in [fork, fork.successor(0)] {
+        member(&mut facts).led = [other].into();
+        assert_eq!(plan(&facts, FORCED), Err(Obstacle::ForkRuns(other)));
+        facts.released.insert(other);
+        assert_eq!(succession(&facts, Choice::default()).old, own);
+    }
 }
 
 #[test]

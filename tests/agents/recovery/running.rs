@@ -84,6 +84,36 @@ async fn old_server_with_later_writes_joins_the_successor_after_one_command() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
+async fn server_is_not_recovered_beside_a_fork_and_joins_it_as_advised() {
+    let world = World::new();
+    let mut servers = three_with_data(&world).await;
+    kill_with_one_behind(&world, &mut servers, 1).await;
+    servers[0].restart();
+    world.recover(1, "").await;
+    servers[0].write("given-up", "1").await;
+    let mut newcomer = world.newcomer(4, &[1]);
+    ready(&newcomer).await;
+    vote(&[&servers[0], &newcomer]).await;
+    let given_up = servers[0].cluster_id().await;
+    newcomer.kill().await;
+    servers[0].kill().await;
+
+    servers[1].restart();
+    world.recover(2, "").await;
+    servers[1].write("kept", "1").await;
+    servers[0].restart();
+    explains(&servers[0], &["continued the same history"]).await;
+    let advice = format!("-cluster={given_up}");
+    let refused = world.run_recover(1, "-force").await;
+    assert!(refused.stderr.contains(&advice), "{refused:?}");
+
+    world.recover(2, &advice).await;
+    world.recover(1, "").await;
+    servers[0].holds("kept").await;
+}
+
+#[tokio::test]
 async fn no_lock_is_granted_within_the_longest_lock_delay_after_a_recovery() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;

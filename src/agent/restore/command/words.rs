@@ -217,6 +217,11 @@ fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
         Obstacle::SuccessorRuns(successor) => format!(
             "cluster {successor} has replaced this one, and has a leader. Stop its servers first, or leave out -keep"
         ),
+        Obstacle::ForkRuns(fork) => format!(
+            "cluster {fork} has continued the same history, and has a leader. To go on with the data here, \
+             stop its servers first. To join it, run this command with -cluster={} on one of them, and then here",
+            short_list(survey.facts.member.iter().map(|member| member.cluster))
+        ),
         Obstacle::ReplacedEachOther(other) => format!(
             "this cluster and {other} have each replaced the other. Run this command on a server of the one \
              to give up. If no store records which that is, stop most of its servers first"
@@ -262,8 +267,9 @@ fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
             reset.command()
         ),
         Obstacle::Outdated(later) => format!(
-            "the data here is outdated: its successor {later} has clients or backups. Start that cluster's \
-             servers, or give these its backup.url. Add -force only to give up all of its writes"
+            "the data here is outdated or a fork, because cluster {later} has gone on elsewhere. To keep that \
+             cluster's writes, use its servers or its backup.url instead. To give them up, stop its servers, \
+             and add -force"
         ),
         Obstacle::Behind(name) => format!(
             "these disks lack writes that {} has. To restore that backup, stop all servers, run {} on \

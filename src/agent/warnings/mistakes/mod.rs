@@ -6,6 +6,7 @@ pub(super) mod versions;
 
 use std::net::SocketAddr;
 
+use quorate_backup::recovery::has_caught_up;
 use quorate_base::datadir::Reset;
 use quorate_base::types::{Announcement, ClusterId, MemberStatus, Reason, Warning, short_list};
 use quorate_gossip::members::alive_servers;
@@ -104,11 +105,6 @@ fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) 
     Some(Warning::new(line, advice))
 }
 
-/// Whether `other` is a later cluster of `own`'s lineage, or a fork with the same number.
-fn has_caught_up(other: ClusterId, own: ClusterId) -> bool {
-    other.successor(0).succeeds(own)
-}
-
 fn advice_for_client(ours: ClusterId, theirs: ClusterId) -> String {
     if has_caught_up(ours, theirs) {
         return format!(
@@ -140,9 +136,9 @@ fn advice_for_server(
             backup is restored. See the warning clients-held or restore-waiting."
             .to_owned(),
         None if has_caught_up(theirs, ours) => format!(
-            "That cluster has continued this one's history elsewhere, so this server's data is outdated. \
-             If the servers have restored an old copy of the store, give all of them the right \
-             backup.url first. Then run `{RECOVER}` here."
+            "That cluster has continued the same history elsewhere, so each may accept writes that the \
+             other lacks. If these servers have restored an old copy of the store, give all of them \
+             the right backup.url. Then run `{RECOVER}` here."
         ),
         None if components.membership.strays.contains(&theirs) => format!(
             "The store does not know that cluster, so its clients stay out. Correct their `retry_join`, \
