@@ -460,3 +460,26 @@ fn member_takes_no_data_that_its_case_cannot_use() {
         assert_eq!(obstacle(&facts, foreign), Obstacle::UnfitSource);
     }
 }
+
+#[test]
+fn held_cluster_whose_clients_call_is_still_lost() {
+    let mut facts = blank();
+    (facts.strangers, facts.held) = ([OLD].into(), [OLD].into());
+    assert_eq!(succession(&facts, from(Source::Empty)).old, OLD);
+}
+
+#[test]
+fn chosen_backup_of_the_own_history_does_not_overrule_existing_machines() {
+    let mut facts = with_backup(blank(), 5);
+    facts.existing_machines = vec!["i-1".to_owned()];
+    let found = obstacle(&facts, Source::Backup(name(OLD, 3)));
+    assert!(matches!(found, Obstacle::MachinesExist(_)));
+}
+
+#[test]
+fn own_machines_do_not_keep_a_cluster_from_ending_its_fork() {
+    let mut facts = with_backup(serving(), 10);
+    facts.existing_machines = vec!["i-1".to_owned()];
+    facts.manifest.as_mut().unwrap().fork = Some(Fork::Copied);
+    assert_eq!(succession(&facts, Choice::default()).old, OLD);
+}

@@ -626,3 +626,31 @@ fn drill_whose_servers_are_lost_before_the_restore_still_starts_a_lineage() {
     let manifest = taken_over(observed(servers("c", &[7]), None, of_drill));
     assert_eq!(manifest.last_of_lineage(&[].into()), None);
 }
+
+#[test]
+fn blank_server_first_stores_an_imported_manifest() {
+    let imported = Manifest {
+        number: 0,
+        ..serving()
+    };
+    let observed = observed(servers("b", &[4]), None, imported.clone());
+    assert_eq!(written(&observed), imported);
+}
+
+#[test]
+fn cloud_is_not_asked_about_a_machine_that_takes_part_with_a_new_disk() {
+    let reimaged = Server {
+        raft_id: RaftId::new(9),
+        ..servers("a", &[1]).remove(0)
+    };
+    let observed = observed(vec![reimaged], None, serving());
+    assert_eq!(decide(&observed), Stage::AskCloud(servers("a", &[2, 3])));
+}
+
+#[test]
+fn overruled_cluster_counts_for_the_lineage_also_if_the_manifest_names_it() {
+    let later = OWN.successor(0);
+    let mut manifest = serving();
+    manifest.predecessors = vec![predecessor(later, true, None)];
+    assert_eq!(manifest.last_of_lineage(&[later].into()), Some(later));
+}

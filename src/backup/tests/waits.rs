@@ -232,3 +232,126 @@ fn rival_takes_the_store_over_only_from_a_cluster_that_it_has_replaced() {
     };
     assert_eq!((claim.successor, claim.restores), (OWN, None));
 }
+
+/// A challenge with an operator's order to the server that observes.
+fn with_order(observed: &mut Observed, cluster: ClusterId) {
+    let order = Order {
+        given_to: observed.own.clone(),
+        cluster,
+        backup: None,
+        purpose: None,
+    };
+    *manifest(observed) = manifest(observed).challenged(Some(order));
+}
+
+#[test]
+fn neither_clients_nor_an_order_count_while_there_is_nothing_to_restore() {
+    let mut observed = unopposed(None);
+    with_order(&mut observed, OWN);
+    observed.heard = [OTHER].into();
+    let lose_backups: Change = |seen| stored(seen).newest = None;
+    assert_blocked(observed.clone(), lose_backups, Cause::BackupsMissing);
+    let release: Change = |seen| seen.released = [OWN].into();
+    assert_blocked(observed, release, Cause::Released);
+}
+
+#[test]
+fn replaced_server_takes_no_stop_back() {
+    let mut observed = leading(LEADER, serving());
+    (own(&mut observed).role, own(&mut observed).is_fenced) = (Role::Follower, true);
+    manifest(&mut observed).servers.remove(0);
+    manifest(&mut observed).stops = vec![stop(1)];
+    assert_eq!(decide(&observed), Stage::Blocked(Cause::Replaced));
+}
+
+#[test]
+fn moved_follower_names_the_cause_that_its_leader_waits_for() {
+    let exists: Change = |seen| seen.cloud = Some(CloudReport::Exists("i-1".to_owned()));
+    assert_blocked(moved(Role::Follower), exists, doubt("i-1"));
+    let both = Cause::SeveralClusters([OWN, OTHER].into());
+    let pass_on: Change = |seen| manifest(seen).cluster = OTHER;
+    assert_blocked(moved(Role::Follower), pass_on, both);
+}
+
+#[test]
+fn moved_leader_needs_no_proof_once_the_manifest_shows_it_or_its_claim() {
+    let needs_proof = |leader, predecessors: &[Predecessor], fleet| {
+        let mut observed = moved(NEW_LEADER);
+        observed.cloud = None;
+        observed.manifest = Some(Manifest {
+            leader,
+            predecessors: predecessors.into(),
+            servers: servers(fleet, &[1, 2, 3]),
+            ..serving()
+        });
+        matches!(decide(&observed), Stage::AskCloud(_))
+    };
+    let challenged = [predecessor(OLD, true, None)];
+    assert!(!needs_proof(Some(8), &[], "a"));
+    assert!(!needs_proof(None, &challenged, "b"));
+    assert!(needs_proof(None, &challenged, "a"));
+    assert!(needs_proof(None, &[], "b"));
+}
+
+#[test]
+fn only_more_than_half_of_the_moved_disks_need_no_proof_for_the_others() {
+    for (listed, present, asked) in [
+        (&[1, 2, 3, 4][..], &[1, 2][..], &[1, 2, 3, 4][..]),
+        (&[1, 2, 3, 4, 5], &[1, 2, 3], &[1, 2, 3]),
+    ] {
+        let before = Manifest {
+            servers: servers("a", listed),
+            ..serving()
+        };
+        let observed = observed(servers("b", present), moved(NEW_LEADER).member, before);
+        assert_eq!(decide(&observed), Stage::AskCloud(servers("a", asked)));
+    }
+}
+
+#[test]
+fn cluster_that_goes_on_by_order_forgets_only_its_own_recorded_backups() {
+    let inherited = backup(OLD, 30);
+    for (recorded, kept) in [(inherited, Some(inherited)), (backup(OWN, 50), None)] {
+        let mut observed = moved(NEW_LEADER);
+        with_order(&mut observed, OWN);
+        manifest(&mut observed).backup = Some(recorded);
+        manifest(&mut observed).inherited = vec![inherited.name, backup(OWN, 50).name];
+        let next = written(&observed);
+        assert_eq!((next.backup, next.inherited), (kept, vec![inherited.name]));
+    }
+}
+
+/// The leader of a cluster that the manifest does not name yet.
+fn rival() -> Observed {
+    let manifest = Manifest {
+        cluster: OTHER,
+        ..serving()
+    };
+    leading(LEADER, manifest)
+}
+
+#[test]
+fn leader_that_does_not_serve_lists_no_rival() {
+    let both = Cause::SeveralClusters([OWN, OTHER].into());
+    assert_blocked(rival(), |seen| own(seen).has_moved = true, both.clone());
+    assert_blocked(rival(), |seen| seen.held = [OLD].into(), both);
+    assert_blocked(rival(), |seen| own(seen).is_fenced = true, Cause::Replaced);
+}
+
+#[test]
+fn predecessor_that_was_not_challenged_reports_that_it_was_replaced() {
+    let name_it: Change = |seen| {
+        manifest(seen).rivals = [OWN].into();
+        manifest(seen).predecessors = vec![predecessor(OWN, false, None)];
+    };
+    assert_blocked(rival(), name_it, Cause::Replaced);
+}
+
+#[test]
+fn rival_objects_only_to_an_order_about_itself() {
+    for (cluster, objects) in [(OWN, true), (OTHER, false)] {
+        let mut observed = rival();
+        with_order(&mut observed, cluster);
+        assert_eq!(written(&observed).challenge.is_none(), objects);
+    }
+}
