@@ -233,6 +233,8 @@ async fn client_and_the_other_survivor_follow_the_recovery_of_a_stopped_server()
     recovered(&data(&world, 1), "--apply").await;
     servers[0].restart();
     servers[0].led().await;
+    let second = recover(&data(&world, 2), "--apply").await;
+    assert!(second.stderr.contains("port: n1."), "{second:?}");
     // Start the other survivor with its data, beside the client that ran all the time.
     servers[1].restart();
     servers[1].logged("setting this server's data aside").await;
@@ -258,7 +260,7 @@ async fn recovery_waits_for_the_end_of_the_majority_and_goes_on_above_its_indexe
     }
     let issued = index(&servers[1]).await;
     let refused = recover(&data(&world, 1), "--apply").await;
-    assert!(refused.stderr.contains("n2, n3 answer"), "{refused:?}");
+    assert!(refused.stderr.contains("port: n2, n3."), "{refused:?}");
 
     servers[1].kill().await;
     servers[2].kill().await;

@@ -27,7 +27,7 @@ pub(super) fn run(
         return Ok(());
     }
     if !is_forced && stopped.pending.is_none() {
-        check_majority_is_down(&stopped)?;
+        check_others_are_down(&stopped)?;
     }
     let Intent { from, to, .. } = recover::apply(dir).map_err(failed)?;
     world.out.line(format!(
@@ -37,21 +37,21 @@ pub(super) fn run(
     Ok(())
 }
 
-/// A majority that runs would go on as the old cluster, and both would then take writes.
-fn check_majority_is_down(stopped: &Stopped) -> Result<(), Failure> {
+/// A server that runs may belong to a majority, or may have been recovered already. In both cases, two
+/// clusters would take writes.
+fn check_others_are_down(stopped: &Stopped) -> Result<(), Failure> {
     let answers = |server: &&StoredPeer| {
-        server.is_voter
-            && server.id != stopped.raft_id
+        server.id != stopped.raft_id
             && TcpStream::connect_timeout(&server.peer.rpc_addr, CONNECT_TIMEOUT).is_ok()
     };
     let running: Vec<_> = stopped.stored.peers.iter().filter(answers).collect();
-    if running.len() * 2 <= stopped.stored.voters().len() {
+    if running.is_empty() {
         return Ok(());
     }
     Err(Failure::new(format!(
-        "{FAILED}: {} answer on their server port, and are a majority, so the cluster needs \
-         no recovery. Start this server instead. If new servers have taken those addresses, add -force",
-        short_list(running.iter().map(|voter| &voter.peer.name))
+        "{FAILED}: other servers still answer on their server port: {}. If they have a leader, start \
+         this server instead. Otherwise stop them first. If new servers have taken those addresses, add -force",
+        short_list(running.iter().map(|server| &server.peer.name))
     )))
 }
 
