@@ -162,9 +162,9 @@ reasons! {
     ClusterConflict, Refused, "cluster-conflict",
         "the others belong to another cluster",
         "If this agent found them by mistake, correct `retry_join`. If it should join them, stop \
-         it, run `quorate reset`, and start it; none of its old data is carried over. If their \
-         cluster replaces a lost one, run `quorate operator raft recover` on a new \
-         server, and all clients of the lost cluster move over.";
+         it, run `quorate reset`, and start it; none of its old data is carried over. If one \
+         cluster has replaced the other, run `quorate operator raft recover` on a server: a returning \
+         server then joins the successor, and a server of the successor lets the old clients in.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
         "Give each cluster its own tag, so that `retry_join` finds only one cluster. If this agent \
