@@ -70,15 +70,49 @@ pub fn run(seed: u64) {
     }
     world.mix('x');
     world.mix('y');
-    if seed.is_multiple_of(2) {
-        beside_a_live_cluster(&mut world, old);
+    let survivor = if seed.is_multiple_of(2) {
+        Some(beside_a_live_cluster(&mut world, old))
     } else {
         after_a_total_loss(&mut world, old);
-    }
+        None
+    };
     until(&mut world, "the clients follow", |world| {
         let new = world.computers[NEW.start].cluster();
         let follows = |at: usize| world.computers[at].cluster() == new;
         new != Some(old) && are_ready(world, CLIENTS.start..NEW.end) && CLIENTS.clone().all(follows)
+    });
+    // With another secret file, the old server cannot meet the successor.
+    if let Some(survivor) = survivor.filter(|_| !is_secured) {
+        rejoin(&mut world, survivor);
+    }
+}
+
+/// The last old server refuses to be recovered beside the successor, and joins it after one command.
+fn rejoin(world: &mut World, survivor: usize) {
+    world.give_up_cluster('x');
+    introduce(world);
+    world.run_until(world.now + 3_000);
+    let server = &world.computers[survivor];
+    let Some(agent) = server.agent() else {
+        return story::fail("the old server does not run");
+    };
+    server.spawn(async move {
+        let kept = agent.recover(Source::Own, None).await;
+        if !kept
+            .as_ref()
+            .is_err_and(|why| why.contains("has replaced this one"))
+        {
+            story::fail(&format!(
+                "raft recover -keep beside the successor: {kept:?}"
+            ));
+        }
+        if let Err(error) = agent.recover(Source::Newest, None).await {
+            story::fail(&format!("raft recover on the old server: {error}"));
+        }
+    });
+    until(world, "the old server has joined", |world| {
+        let [old, new] = [survivor, NEW.start].map(|at| &world.computers[at]);
+        old.cluster() == new.cluster() && old.is_ready()
     });
 }
 
@@ -105,8 +139,9 @@ fn long_time_off(world: &mut World) {
     });
 }
 
-/// The operator is mistaken: the old cluster lives. Only later does it lose its quorum.
-fn beside_a_live_cluster(world: &mut World, old: ClusterId) {
+/// The operator is mistaken: the old cluster lives. Only later does it lose its quorum. Returns the
+/// server that is left.
+fn beside_a_live_cluster(world: &mut World, old: ClusterId) -> usize {
     NEW.for_each(|at| world.start(at));
     until(world, "the new cluster serves", |it| are_ready(it, NEW));
     replace(world, old, Source::Own);
@@ -117,6 +152,7 @@ fn beside_a_live_cluster(world: &mut World, old: ClusterId) {
         world.computers[at].cut_power(&world.net);
     }
     stay(world, survivor..survivor + 1, old);
+    survivor
 }
 
 fn after_a_total_loss(world: &mut World, old: ClusterId) {

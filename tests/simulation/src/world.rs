@@ -165,6 +165,12 @@ impl World {
         self.mix(family);
     }
 
+    /// Notes that the servers of a family may join the cluster of another.
+    pub fn give_up_cluster(&mut self, family: char) {
+        self.replace_cluster(family);
+        self.oracle.may_merge = true;
+    }
+
     /// Notes that the present agents of a family may meet another cluster, until they have all
     /// found each other again.
     pub fn mix(&mut self, family: char) {
