@@ -140,7 +140,8 @@ pub fn missing_log(dir: &Path) -> Option<PathBuf> {
 }
 
 /// Writes a snapshot that makes `peers` the raft configuration. The snapshot's state comes from
-/// replaying the log, and `upto` selects where the replay stops. This function blocks.
+/// replaying the log, and `upto` selects where the replay stops. Its indexes go on above those of the
+/// `lost_clusters`, which are this one and any successors that are given up. This function blocks.
 ///
 /// # Errors
 /// See [`OfflineError`]. The existing data is unchanged after an error.
@@ -149,6 +150,7 @@ pub fn write_snapshot(
     own: RaftId,
     peers: &[StoredPeer],
     upto: Upto,
+    lost_clusters: u64,
 ) -> Result<(), OfflineError> {
     let dir = &Location::real(dir);
     let data = Data::read(dir, own)?;
@@ -172,7 +174,7 @@ pub fn write_snapshot(
     // Several survivors write their snapshots at different entries, and would disagree about indexes.
     let is_repeated = data.start.applied == end && *data.start.membership.log_id() == end;
     if upto == Upto::Last && !is_repeated {
-        replay.state.skip_lost_indexes();
+        replay.state.skip_lost_indexes(lost_clusters);
     }
     let meta = SnapshotMeta {
         last_log_id: end,

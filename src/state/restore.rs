@@ -159,11 +159,13 @@ impl State {
         self.tables.restores.index = index;
     }
 
-    /// Goes on above all indexes that lost servers may have issued, for a state that is recovered in place.
-    pub fn skip_lost_indexes(&mut self) {
-        self.advance_to(self.last_index().saturating_add(INDEX_GAP));
+    /// Goes on above all indexes that the servers of this many lost clusters may have issued, for a state
+    /// that is recovered in place.
+    pub fn skip_lost_indexes(&mut self, clusters: u64) {
+        let gap = INDEX_GAP.saturating_mul(clusters);
+        self.advance_to(self.last_index().saturating_add(gap));
         let offset = &mut self.tables.restores.offset;
-        *offset = offset.saturating_add(INDEX_GAP);
+        *offset = offset.saturating_add(gap);
     }
 
     /// Reads what [`Self::export`] wrote, and nothing after it.

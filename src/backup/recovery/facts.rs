@@ -46,8 +46,8 @@ pub struct Member {
     pub unasked: Vec<String>,
     /// A cluster with a leader that has replaced this one.
     pub successor: Option<ClusterId>,
-    /// All other clusters of which a server with a leader answers.
-    pub led: BTreeSet<ClusterId>,
+    /// All other clusters of which a server answers.
+    pub others: BTreeSet<ClusterId>,
     /// Whether its disk has last served on another machine.
     pub has_moved: bool,
     /// Whether the store has stopped it.

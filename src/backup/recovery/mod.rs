@@ -93,7 +93,7 @@ pub enum Obstacle {
     ServersRun(Vec<String>),
     /// This cluster has replaced the server's, and has a leader.
     SuccessorRuns(ClusterId),
-    /// This fork of the server's cluster has a leader, so a recovery would make two clusters.
+    /// Servers of this fork or later cluster answer, so a recovery could make two clusters.
     ForkRuns(ClusterId),
     /// This cluster and the server's both have a leader, and each has replaced the other.
     ReplacedEachOther(ClusterId),
@@ -286,10 +286,13 @@ impl Planner<'_> {
         if member.missing().len() * 2 < best.voters.len() && !choice.is_forced {
             return require(member.is_held(), Obstacle::MajorityAnswers).map(|()| Plan::Release);
         }
-        let mut others = member.led.difference(&facts.released);
-        if let Some(fork) = others.find(|other| has_caught_up(**other, member.cluster)) {
-            return Err(Obstacle::ForkRuns(*fork));
+        if let Some(fork) = self.latest(&member.others, member.cluster) {
+            return Err(Obstacle::ForkRuns(fork));
         }
+        // The successor replaces a later cluster too. Otherwise the two would be forks.
+        let in_store = facts.manifest.as_ref().map(|manifest| &manifest.cluster);
+        let given_up = self.latest(facts.strangers.iter().chain(in_store), member.cluster);
+        self.check_none_is_later(given_up.filter(|_| choice.source != Source::Own))?;
         let survivors = member.servers.iter();
         let survivors = survivors
             .map(|server| (server.raft_id, server.position))
@@ -303,10 +306,14 @@ impl Planner<'_> {
             Source::Backup(_) | Source::File | Source::Empty => false,
         };
         if !continues {
-            return self.without_disks([member.cluster].into(), survivors);
+            let lost = given_up.into_iter().chain([member.cluster]);
+            return self.without_disks(lost.collect(), survivors);
         }
         Ok(Plan::Succeed {
-            succession: Succession::new(member.cluster, Data::Disk),
+            succession: Succession {
+                others: given_up.into_iter().collect(),
+                ..Succession::new(member.cluster, Data::Disk)
+            },
             survivors,
             backup: None,
         })
@@ -377,7 +384,7 @@ impl Planner<'_> {
         require(!self.facts.released.contains(&old), Obstacle::Released(old))?;
         let mut later = heard.clone();
         later.retain(|cluster| manifest.is_outdated_by(*cluster));
-        self.check_none_is_later(later.first())?;
+        self.check_none_is_later(later.first().copied())?;
         if !is_of_rival {
             self.check_machines()?;
         }
@@ -431,9 +438,8 @@ impl Planner<'_> {
             _ => facts.strangers.clone(),
         };
         require(!lost.is_empty(), Obstacle::NothingLost)?;
-        let is_later = |other: &&ClusterId| has_caught_up(**other, own);
         let is_named = choice.cluster.is_some() || !facts.held.is_empty();
-        self.check_none_is_later(lost.iter().find(is_later).filter(|_| !is_named))?;
+        self.check_none_is_later(self.latest(&lost, own).filter(|_| !is_named))?;
         let takes_store =
             |manifest: &Manifest| manifest.cluster != own && lost.contains(&manifest.cluster);
         if facts.manifest.as_ref().is_some_and(takes_store) {
@@ -471,9 +477,22 @@ impl Planner<'_> {
         )
     }
 
-    fn check_none_is_later(&self, later: Option<&ClusterId>) -> Result<(), Obstacle> {
+    fn check_none_is_later(&self, later: Option<ClusterId>) -> Result<(), Obstacle> {
         let later = later.filter(|_| !self.choice.is_forced);
-        later.map_or(Ok(()), |later| Err(Obstacle::Outdated(*later)))
+        later.map_or(Ok(()), |later| Err(Obstacle::Outdated(later)))
+    }
+
+    /// Among the clusters that have caught up with `own` and that it has not replaced, the one with the
+    /// highest number. Of two forks, that is the one that comes last in `clusters`.
+    fn latest<'a>(
+        &self,
+        clusters: impl IntoIterator<Item = &'a ClusterId>,
+        own: ClusterId,
+    ) -> Option<ClusterId> {
+        let is_open = |other: &ClusterId| !self.facts.released.contains(other);
+        let open = clusters.into_iter().copied().filter(is_open);
+        open.filter(|other| has_caught_up(*other, own))
+            .max_by_key(|other| other.number())
     }
 }
 

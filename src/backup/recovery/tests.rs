@@ -55,7 +55,7 @@ fn with_servers(servers: Vec<Survivor>) -> Facts {
         servers,
         unasked: Vec::new(),
         successor: None,
-        led: BTreeSet::new(),
+        others: BTreeSet::new(),
         has_moved: false,
         is_fenced: false,
         obeys_store: true,
@@ -144,18 +144,43 @@ fn majority_that_answers_is_not_recovered_and_gets_its_held_servers_back() {
 }
 
 #[test]
-fn lost_quorum_is_not_recovered_beside_a_fork_that_has_a_leader() {
+fn lost_quorum_is_not_recovered_beside_a_fork_whose_servers_answer() {
     let [own, fork] = [OLD.successor(0), OLD.successor(1 << 64)];
     let mut facts = with_servers(vec![survivor(1, 3, at(1, 5))]);
     member(&mut facts).cluster = own;
-    member(&mut facts).led = [OLD, OTHER].into();
+    member(&mut facts).others = [OLD, OTHER].into();
     assert_eq!(succession(&facts, Choice::default()).old, own);
     for other in [fork, fork.successor(0)] {
-        member(&mut facts).led = [other].into();
+        member(&mut facts).others = [other].into();
         assert_eq!(plan(&facts, FORCED), Err(Obstacle::ForkRuns(other)));
         facts.released.insert(other);
         assert_eq!(succession(&facts, Choice::default()).old, own);
     }
+}
+
+#[test]
+fn survivor_replaces_the_latest_cluster_that_it_knows_of_and_only_on_request() {
+    let next = OLD.successor(0);
+    let [latest, fork] = [next.successor(0), next.successor(1 << 64)];
+    let mut facts = with_servers(vec![survivor(1, 3, at(1, 5))]);
+    facts.strangers = [OTHER].into();
+    assert_eq!(succession(&facts, Choice::default()).others, [].into());
+
+    facts.strangers = [OTHER, next, latest].into();
+    for source in [Source::Newest, Source::Empty] {
+        assert_eq!(obstacle(&facts, source), Obstacle::Outdated(latest));
+    }
+    for choice in [from(Source::Own), FORCED] {
+        let planned = succession(&facts, choice);
+        assert_eq!((planned.old, planned.others), (OLD, [latest].into()));
+    }
+    let source = Source::Empty;
+    let empty = succession(&facts, Choice { source, ..FORCED });
+    assert_eq!((empty.old, empty.others), (OLD, [latest].into()));
+
+    facts.strangers = [fork].into();
+    facts.manifest = Some(Manifest::new(latest));
+    assert_eq!(succession(&facts, FORCED).others, [latest].into());
 }
 
 #[test]

@@ -74,7 +74,7 @@ async fn recovered_single_server_keeps_all_writes() {
     stopped(&cluster, 15).await;
     let dir = cluster.dir(id(2)).unwrap();
     let before = offline::look(&Location::real(&dir), id(2)).unwrap();
-    offline::write_snapshot(&dir, id(2), &alone(2), Upto::Last).unwrap();
+    offline::write_snapshot(&dir, id(2), &alone(2), Upto::Last, 1).unwrap();
     offline::drop_covered(&dir, id(2)).unwrap();
     let after = offline::look(&Location::real(&dir), id(2)).unwrap();
     assert_eq!(after.voters(), [id(2)].into());
@@ -111,10 +111,10 @@ async fn recovery_steps_are_idempotent() {
     stopped(&cluster, 5).await;
     let dir = cluster.dir(id(3)).unwrap();
     for upto in [Upto::Committed, Upto::Last] {
-        offline::write_snapshot(&dir, id(3), &alone(3), upto).unwrap();
-        offline::write_snapshot(&dir, id(3), &alone(3), upto).unwrap();
+        offline::write_snapshot(&dir, id(3), &alone(3), upto, 1).unwrap();
+        offline::write_snapshot(&dir, id(3), &alone(3), upto, 1).unwrap();
         offline::drop_covered(&dir, id(3)).unwrap();
-        offline::write_snapshot(&dir, id(3), &alone(3), upto).unwrap();
+        offline::write_snapshot(&dir, id(3), &alone(3), upto, 1).unwrap();
         offline::drop_covered(&dir, id(3)).unwrap();
     }
     let last = cluster.start(id(3)).await;
@@ -130,7 +130,7 @@ async fn uncommitted_entries_can_stay_in_log() {
     stopped(&cluster, 5).await;
     let dir = cluster.dir(id(1)).unwrap();
     let before = offline::look(&Location::real(&dir), id(1)).unwrap();
-    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Committed).unwrap();
+    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Committed, 1).unwrap();
     offline::drop_covered(&dir, id(1)).unwrap();
     let after = offline::look(&Location::real(&dir), id(1)).unwrap();
     assert_eq!(after.last, before.last);
@@ -169,7 +169,7 @@ async fn torn_tail_is_reported_and_kept() {
 
     // A torn tail does not prevent recovery from the rest of the log.
     std::fs::write(path, &unfinished).unwrap();
-    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last).unwrap();
+    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last, 1).unwrap();
     offline::drop_covered(&dir, id(1)).unwrap();
     let last = cluster.start(id(1)).await;
     let last = leader(&[last]).await;
@@ -184,10 +184,10 @@ async fn data_of_another_node_and_no_data_are_refused() {
     let foreign = offline::look(&Location::real(&dir), id(9)).unwrap_err();
     assert!(matches!(foreign, OfflineError::Foreign { .. }), "{foreign}");
     let empty = tempfile::tempdir().unwrap();
-    let nothing = offline::write_snapshot(empty.path(), id(1), &alone(1), Upto::Last);
+    let nothing = offline::write_snapshot(empty.path(), id(1), &alone(1), Upto::Last, 1);
     let nothing = nothing.unwrap_err();
     assert!(matches!(nothing, OfflineError::Nothing { .. }), "{nothing}");
-    let none = offline::write_snapshot(&dir, id(1), &[], Upto::Last).unwrap_err();
+    let none = offline::write_snapshot(&dir, id(1), &[], Upto::Last, 1).unwrap_err();
     assert!(matches!(none, OfflineError::Refused { .. }), "{none}");
 }
 
@@ -196,10 +196,10 @@ async fn purged_log_without_its_snapshot_directory_is_refused() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 1).await;
     let dir = cluster.dir(id(1)).unwrap();
-    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last).unwrap();
+    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last, 1).unwrap();
     offline::drop_covered(&dir, id(1)).unwrap();
     std::fs::remove_dir_all(dir.join("raft/snapshots")).unwrap();
-    let error = offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last).unwrap_err();
+    let error = offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last, 1).unwrap_err();
     assert!(
         matches!(error, OfflineError::Snapshot(SnapshotError::Gap { .. })),
         "{error}"

@@ -168,8 +168,8 @@ pub enum SurvivorStep {
     Hold,
     /// End the hold.
     Release,
-    /// Restart as the only voter of a successor.
-    Continue,
+    /// Restart as the only voter of a successor, which also replaces this later cluster.
+    Continue(Option<ClusterId>),
     /// Restart as a new server, and keep the data aside.
     GiveUp,
 }

@@ -114,6 +114,49 @@ async fn server_is_not_recovered_beside_a_fork_and_joins_it_as_advised() {
 }
 
 #[tokio::test]
+#[ignore = "takes over ten seconds: just long"]
+async fn kept_server_replaces_the_successor_whose_client_it_meets() {
+    let world = World::new();
+    let mut servers = three_with_data(&world).await;
+    kill_with_one_behind(&world, &mut servers, 1).await;
+    servers[0].restart();
+    world.recover(1, "").await;
+    let list = world.list(1..=2);
+    let client = world.agent(9, &[&list[0], &list[1], "-retry-interval=1s"]);
+    for count in 0..50 {
+        client.write("given-up", &count.to_string()).await;
+    }
+    let index = async || {
+        let index = client.header("/v1/kv/k/0", "x-consul-index").await;
+        index.parse::<u64>().unwrap()
+    };
+    client.write("k/0", "0").await;
+    let (given_up, issued) = (servers[0].cluster_id().await, index().await);
+    servers[0].kill().await;
+
+    servers[1].restart();
+    eventually("the plan needs the operator's choice", || async {
+        let refused = world.run_recover(2, "").await;
+        refused.stderr.contains(&given_up).then_some(())
+    })
+    .await;
+    let output = world.recover(2, "-keep").await;
+    assert!(
+        output.contains(&format!("of cluster {given_up}")),
+        "{output}"
+    );
+    client.logged("following the successor").await;
+    client.led().await;
+    assert_eq!(client.read("late").await.0, 200);
+    assert!(index().await > issued);
+
+    servers[0].restart();
+    let output = world.recover(1, "").await;
+    assert!(output.contains("was replaced"), "{output}");
+    servers[0].holds("late").await;
+}
+
+#[tokio::test]
 async fn no_lock_is_granted_within_the_longest_lock_delay_after_a_recovery() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;

@@ -86,7 +86,7 @@ impl World {
             servers: self.answering().into_iter().map(survivor).collect(),
             unasked: Vec::new(),
             successor: None,
-            led: [].into(),
+            others: [].into(),
             has_moved: false,
             is_fenced: false,
             obeys_store: false,

@@ -124,7 +124,8 @@ impl Command<'_> {
         match survey.best_first().first() {
             // The others rejoin once they meet its cluster, also if this server fails now.
             Some(best) if succession.data == Data::Disk => {
-                self.tell(survey, *best, SurvivorStep::Continue).await
+                let step = SurvivorStep::Continue(succession.others.first().copied());
+                self.tell(survey, *best, step).await
             }
             _ => {
                 // Until its restart this server has the old cluster, and would take the record for done.
@@ -246,7 +247,12 @@ impl Command<'_> {
                 if self.raft.status().leader.is_none() {
                     return Ok(false);
                 }
-                self.open_store().await.map_err(failed)?;
+                // The store may belong to a later cluster that was given up too.
+                if let Some((_, Some(manifest))) = self.open_store().await.map_err(failed)?
+                    && membership.predecessors().names(manifest.cluster)
+                {
+                    succession.old = manifest.cluster;
+                }
             }
             (Data::Disk, _) | (Data::Backup(_) | Data::Empty, Some(_)) => return Ok(true),
             (Data::Backup(_) | Data::File | Data::Empty, None) => {}

@@ -129,7 +129,7 @@ impl Command<'_> {
             servers: components.describe_data().await.into_iter().collect(),
             unasked: Vec::new(),
             successor: successor(cluster, &contacts),
-            led: BTreeSet::new(),
+            others: BTreeSet::new(),
             has_moved: backups.has_moved(),
             is_fenced: backups.is_fenced(),
             obeys_store: backups.obeys_store,
@@ -147,7 +147,7 @@ impl Command<'_> {
             };
             if theirs != cluster {
                 facts.strangers.remove(&theirs);
-                member.led.extend(offer.has_leader.then_some(theirs));
+                member.others.insert(theirs);
                 if !facts.released.contains(&theirs) {
                     facts.running.push(addr.to_string());
                 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::recovery::{Continuation, Survivor};
 use quorate_base::datadir::DataDirError;
 use quorate_base::log::warn;
@@ -20,6 +21,7 @@ use super::survey::{Contact, met, successor};
 use super::{failed, invalid};
 use crate::components::Components;
 use crate::error::End;
+use crate::membership::cluster_id::store_predecessors;
 use crate::server::bootstrap::BootstrapDriver;
 use crate::server::identity::HandedOver;
 use crate::server::recover::{CONTINUATION, Intent};
@@ -99,7 +101,7 @@ impl Components {
                 ledger_store.set_held(false).await.map_err(failed)?;
                 self.warn(WarningCode::RestoreWaiting, None);
             }
-            SurvivorStep::Continue => {
+            SurvivorStep::Continue(later) => {
                 let status = server.raft.status();
                 let may_continue = self.dir.path().is_some() && server.bootstrap.is_held();
                 let Some(own) = status.peer(to).filter(|_| may_continue) else {
@@ -107,11 +109,18 @@ impl Components {
                 };
                 let last = status.last_log.or(status.snapshot);
                 let mut intent = Intent::alone(cluster, to, own.peer.clone(), last);
+                if let Some(later) = later {
+                    intent.to = later.successor(rand::random());
+                }
                 if let Some(stores) = &server.stores {
                     intent.to = stores.keys().sign_id(intent.to);
                 }
-                let stored = self.dir.work(move |dir| intent.store(dir)).await;
-                stored.map_err(failed)?;
+                // In this order, the old cluster can never count as having replaced the later one.
+                let stored = self.dir.work(move |dir| {
+                    intent.store(dir)?;
+                    store_predecessors(dir, &Predecessors::of_all(later, true))
+                });
+                stored.await.map_err(failed)?;
                 warn!(target: "agent", cluster_id = %cluster, "restarting to continue the cluster from this server's data");
                 let _already_ending = self.end.try_send(End::Restart);
             }

@@ -136,7 +136,12 @@ fn action(
     let action = match succession.data {
         Data::Disk if has_survivors => {
             let best = member.and_then(Member::best).map_or("", |best| &best.name);
-            return format!("continue from {best}; writes that only the others had are lost");
+            let given_up = succession.others.first().map_or_default(|later| {
+                format!(", and so are all writes of cluster {later}, whose clients follow")
+            });
+            return format!(
+                "continue from {best}; writes that only the others had are lost{given_up}"
+            );
         }
         Data::Disk if member.is_some_and(|member| member.has_data) => {
             "go on with this cluster's data; the other's clients follow, and its writes are lost"
@@ -218,8 +223,9 @@ fn explain(obstacle: &Obstacle, survey: &Survey, reset: Reset<'_>) -> String {
             "cluster {successor} has replaced this one, and has a leader. Stop its servers first, or leave out -keep"
         ),
         Obstacle::ForkRuns(fork) => format!(
-            "cluster {fork} has continued the same history, and has a leader. To go on with the data here, \
-             stop its servers first. To join it, run this command with -cluster={} on one of them, and then here",
+            "cluster {fork} has continued the same history, and its servers answer. To go on with the data here, \
+             stop them first. To join it once it has a leader, run this command with -cluster={} on one of \
+             them, and then here",
             short_list(survey.facts.member.iter().map(|member| member.cluster))
         ),
         Obstacle::ReplacedEachOther(other) => format!(

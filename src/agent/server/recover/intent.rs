@@ -83,7 +83,9 @@ impl Intent {
             dir.store(CONTINUATION, &continuation)?;
         }
         dir.store(cluster_id::RECORD, &self.to)?;
-        offline::write_snapshot(path, raft_id, &self.peers, self.upto)?;
+        let successions = self.to.number().saturating_sub(self.from.number());
+        let lost_clusters = u64::try_from(successions).unwrap_or(u64::MAX).max(1);
+        offline::write_snapshot(path, raft_id, &self.peers, self.upto, lost_clusters)?;
         offline::drop_covered(path, raft_id)?;
         if self.is_from_file {
             peers_json::remove(path)?;

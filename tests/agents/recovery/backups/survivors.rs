@@ -13,6 +13,22 @@ async fn three(site: &Site) -> Vec<Agent> {
     servers
 }
 
+/// Waits until the server's cluster is the only current one in the store, and returns its id.
+async fn store_passes_to(site: &Site, server: &Agent) -> String {
+    server.write("after", "1").await;
+    let id = server.cluster_id().await;
+    within(TRANSFER_TIMEOUT, "the store has the succession", || async {
+        let listed = site.succeeds(1, "snapshot list URL").await;
+        let mut current = listed
+            .lines()
+            .filter(|line| line.contains("current"))
+            .peekable();
+        (current.peek().is_some() && current.all(|line| line.contains(&id))).then_some(())
+    })
+    .await;
+    id
+}
+
 #[tokio::test]
 #[ignore = "waits for an objection"]
 async fn recovered_survivor_takes_the_store_over_without_a_second_command() {
@@ -23,12 +39,32 @@ async fn recovered_survivor_takes_the_store_over_without_a_second_command() {
     }
     let output = site.world.recover(3, "-keep").await;
     assert!(output.contains("continue from n3"), "{output}");
-    within(TRANSFER_TIMEOUT, "the store has the succession", || async {
-        let listed = site.succeeds(3, "snapshot list URL").await;
-        listed.contains("replaced").then_some(())
-    })
-    .await;
+    store_passes_to(&site, &servers[2]).await;
     assert_eq!(first_answer(&servers[2], "k").await, "early");
+}
+
+#[tokio::test]
+#[ignore = "waits twice for an objection"]
+async fn kept_server_takes_the_store_from_the_successor_that_is_given_up() {
+    let site = Site::new();
+    let mut servers = three(&site).await;
+    servers[0].holds("k").await;
+    for server in &mut servers[..2] {
+        server.kill().await;
+    }
+    site.world.recover(3, "-keep").await;
+    let given_up = store_passes_to(&site, &servers[2]).await;
+    servers[2].kill().await;
+
+    servers[0].restart();
+    let output = site.world.recover(1, "-keep -force").await;
+    assert!(
+        output.contains(&format!("of cluster {given_up}")),
+        "{output}"
+    );
+    let kept = store_passes_to(&site, &servers[0]).await;
+    servers[2].restart();
+    explains(&servers[2], &["has replaced this cluster", &kept]).await;
 }
 
 #[tokio::test]
