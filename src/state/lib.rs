@@ -173,11 +173,22 @@ impl State {
                 self.tables.events.add_keeping_older(index, event);
                 changes.note(Topic::Events);
             }
-            Command::RegisterNode(_)
-            | Command::DeregisterNode { .. }
-            | Command::Register(_)
-            | Command::Deregister(_)
-            | Command::SetCoordinates(_) => return self.apply_to_catalog(index, command, changes),
+            Command::RegisterNode(record) => self.register_node(index, record, changes),
+            Command::DeregisterNode { id } => {
+                if let Some(name) = self.nodes.name_of(*id) {
+                    self.remove_node(index, &name, changes);
+                }
+            }
+            Command::Register(all) => return self.register_all(index, all, changes),
+            Command::Deregister(what) => self.deregister(index, what, changes),
+            Command::SetCoordinates(all) => {
+                for (node, coordinate) in all {
+                    if self.has_node(node) {
+                        self.tables.coordinates.set(index, node, coordinate);
+                        changes.note(Topic::Coordinates);
+                    }
+                }
+            }
         }
         Applied::Done
     }
@@ -204,57 +215,6 @@ impl State {
         let mut after = self.clone();
         after.replay(self.last_index() + 1, command, &mut Changes::default());
         after
-    }
-
-    fn apply_to_catalog(
-        &mut self,
-        index: u64,
-        command: &Command,
-        changes: &mut Changes,
-    ) -> Applied {
-        match command {
-            Command::RegisterNode(record) => {
-                let renamed = self.nodes.name_of(record.id);
-                let name = lower(record.name.as_str());
-                if let Some(old) = renamed.filter(|old| *old != name) {
-                    self.clear_node(index, &old, changes);
-                }
-                self.write_record(index, record, false, changes);
-            }
-            Command::DeregisterNode { id } => {
-                if let Some(name) = self.nodes.name_of(*id) {
-                    self.remove_node(index, &name, changes);
-                }
-            }
-            Command::Register(registrations) => {
-                let mut refused = None;
-                for registration in registrations {
-                    let applied = self.register(index, registration, changes);
-                    if applied != Applied::Done {
-                        refused.get_or_insert(applied);
-                    }
-                }
-                return refused.unwrap_or(Applied::Done);
-            }
-            Command::Deregister(what) => {
-                let node = lower(&what.node);
-                match (&what.service_id, &what.check_id) {
-                    (Some(id), _) => self.remove_service(index, &node, id, changes),
-                    (None, Some(id)) => self.remove_check(index, &node, id, changes),
-                    (None, None) => self.remove_node(index, &node, changes),
-                }
-            }
-            Command::SetCoordinates(coordinates) => {
-                for (node, coordinate) in coordinates {
-                    if self.nodes.get(node).is_some() {
-                        self.tables.coordinates.set(index, node, coordinate);
-                        changes.note(Topic::Coordinates);
-                    }
-                }
-            }
-            _ => {}
-        }
-        Applied::Done
     }
 
     pub const fn acls(&self) -> &Acls {

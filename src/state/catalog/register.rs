@@ -8,7 +8,7 @@ use quorate_base::types::{Check, Health, NodeId, SessionId};
 use crate::catalog::{Catalog, NodeDetails, lower};
 use crate::changes::{Changes, Topic};
 use crate::key::Key;
-use crate::{Applied, NodeInfo, NodeRecord, Registration, State};
+use crate::{Applied, Deregistration, NodeInfo, NodeRecord, Registration, State};
 
 /// The id of the built-in check that shows whether gossip considers a node alive. The leader
 /// updates this check.
@@ -19,18 +19,41 @@ pub const SERF_HEALTH: &str = "serfHealth";
 const NO_IP: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED);
 
 impl State {
-    /// Applies a registration atomically. If any part is refused, nothing changes.
-    pub(crate) fn register(
+    /// Applies every registration that is valid, and returns the first refusal.
+    pub(crate) fn register_all(
         &mut self,
         index: u64,
-        registration: &Registration,
+        registrations: &[Registration],
         changes: &mut Changes,
     ) -> Applied {
-        let registered = self.try_register(index, registration, changes);
-        registered.map_or_else(Applied::Refused, |()| Applied::Done)
+        let mut refusal = None;
+        for registration in registrations {
+            if let Err(text) = self.register(index, registration, changes) {
+                refusal.get_or_insert(text);
+            }
+        }
+        refusal.map_or(Applied::Done, Applied::Refused)
     }
 
-    fn try_register(
+    pub(crate) fn register_node(&mut self, index: u64, record: &NodeRecord, changes: &mut Changes) {
+        let name = lower(record.name.as_str());
+        if let Some(old) = self.nodes.name_of(record.id).filter(|old| *old != name) {
+            self.clear_node(index, &old, changes);
+        }
+        self.write_record(index, record, false, changes);
+    }
+
+    pub(crate) fn deregister(&mut self, index: u64, what: &Deregistration, changes: &mut Changes) {
+        let node = lower(&what.node);
+        match (&what.service_id, &what.check_id) {
+            (Some(id), _) => self.remove_service(index, &node, id, changes),
+            (None, Some(id)) => self.remove_check(index, &node, id, changes),
+            (None, None) => self.remove_node(index, &node, changes),
+        }
+    }
+
+    /// Applies a registration atomically. If any part is refused, nothing changes.
+    fn register(
         &mut self,
         index: u64,
         registration: &Registration,
