@@ -62,6 +62,7 @@ pub use tables::Tables;
 pub use txn::{KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
 pub use version::Version;
 
+use quorate_base::acl::Resource;
 use quorate_base::types::RaftId;
 use serde::{Deserialize, Serialize};
 
@@ -264,14 +265,20 @@ impl State {
 
     /// Runs a query.
     pub fn answer(&self, query: &Query) -> Answer {
+        self.answer_in(query, &View::default())
+    }
+
+    /// Runs a query. Lists of keys and of services hold only what `view` shows.
+    fn answer_in(&self, query: &Query, view: &View<'_>) -> Answer {
         match query {
             Query::KvGet { key } => Answer::Entry(self.kv.get(key)),
-            Query::KvList { prefix } => Answer::Entries(self.kv.list(prefix)),
+            Query::KvList { prefix } => Answer::Entries(self.kv.entries(prefix, view).collect()),
             Query::KvKeys { prefix, separator } => {
-                Answer::Keys(self.kv.keys(prefix, separator.as_deref(), &View::default()))
+                Answer::Keys(self.kv.keys(prefix, separator.as_deref(), view))
             }
             Query::HeldKeys { prefix } => {
-                Answer::Keys(self.tables.locks.held_below(prefix).collect())
+                let held = self.tables.locks.held_below(prefix);
+                Answer::Keys(held.filter(|key| view.shows(Resource::Key, key)).collect())
             }
             Query::Nodes => Answer::Nodes(self.nodes.list()),
             Query::Autopilot => Answer::Autopilot(self.autopilot.entry().cloned()),
@@ -282,17 +289,15 @@ impl State {
                 let entry = self.kv.get(key).into_iter();
                 Answer::Locked(entry.map(|entry| self.locked(entry)).collect())
             }
-            Query::Tree { prefix } => Answer::Locked(self.locked_below(prefix, &View::default())),
+            Query::Tree { prefix } => Answer::Locked(self.locked_below(prefix, view)),
             Query::CatalogNodes => Answer::CatalogNodes(self.catalog_nodes()),
-            Query::Services { node_meta } => {
-                Answer::Services(self.services(node_meta, &View::default()))
-            }
+            Query::Services { node_meta } => Answer::Services(self.services(node_meta, view)),
             Query::Instances { service } => Answer::Instances(self.instances(service.as_deref())),
             Query::NodeItems { node } => Answer::NodeItems(self.node_items(node)),
             Query::Checks(of) => Answer::Checks(self.checks(of)),
             Query::Sessions(of) => Answer::Sessions(self.sessions(of)),
             Query::Coordinates { node } => Answer::Coordinates(self.coordinates(node.as_deref())),
-            Query::ServiceNames => Answer::Services(self.services(&[], &View::default())),
+            Query::ServiceNames => Answer::Services(self.services(&[], view)),
             Query::Txn(ops) => Answer::Txn(self.clone().transact(
                 self.last_index(),
                 ops,

@@ -264,20 +264,9 @@ impl State {
             return self.answer(query);
         };
         let mut answer = match query {
-            Query::Tree { prefix } => return Answer::Locked(self.locked_below(prefix, view)),
-            Query::KvList { prefix } => {
-                return Answer::Entries(self.kv.entries(prefix, view).collect());
-            }
-            Query::KvKeys { prefix, separator } => {
-                Answer::Keys(self.kv.keys(prefix, separator.as_deref(), view))
-            }
-            Query::HeldKeys { prefix } => {
-                let held = self.tables.locks.held_below(prefix);
-                Answer::Keys(held.filter(|key| view.shows(Key, key)).collect())
-            }
-            Query::Services { node_meta } => Answer::Services(self.services(node_meta, view)),
+            // These hold no hidden keys, so a second pass would be wasted.
+            Query::Tree { .. } | Query::KvList { .. } => return self.answer_in(query, view),
             Query::Prepared(read) => Answer::Prepared(self.read_prepared_for(&read.0, view)),
-            Query::ServiceNames => Answer::Services(self.services(&[], view)),
             Query::Txn(ops) => {
                 // A hidden key gives no result, whether it exists or not.
                 let mut ops = ops.clone();
@@ -292,7 +281,7 @@ impl State {
                 let refused = self.refuse_txn(&ops, authorizer);
                 Answer::Txn(refused.unwrap_or_else(|| self.read_txn(&ops, view)))
             }
-            _ => self.answer(query),
+            _ => self.answer_in(query, view),
         };
         view.filter(&mut answer);
         answer

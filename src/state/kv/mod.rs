@@ -165,12 +165,7 @@ impl Kv {
         self.rows.0.len()
     }
 
-    /// Every key that begins with the prefix, sorted.
-    pub(super) fn list(&self, prefix: &str) -> Vec<KvEntry> {
-        self.entries(prefix, &View::default()).collect()
-    }
-
-    /// Like [`Self::list`], but copies only the entries that `view` shows.
+    /// Every key that begins with the prefix and that `view` shows, sorted. Only those are copied.
     pub(super) fn entries<'a>(
         &'a self,
         prefix: &'a str,

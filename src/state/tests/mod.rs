@@ -169,8 +169,8 @@ fn deleted_tree_moves_the_prefixes_above_and_below_it() {
     for (prefix, index) in [("a", 15), ("a/", 15), ("a/b/", 16), ("c", 16)] {
         assert_eq!(list_index(&state, prefix), index, "{prefix}");
     }
-    assert_eq!(state.kv.list("a").len(), 0);
-    assert_eq!(state.kv.list("").len(), 1);
+    assert_eq!(state.kv.below("a").count(), 0);
+    assert_eq!(state.kv.below("").count(), 1);
 }
 
 #[test]

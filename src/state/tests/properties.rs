@@ -257,7 +257,7 @@ proptest! {
             for folder in ["a/", "a/b/"] {
                 let found = state.kv.index_of_prefix(folder);
                 prop_assert_eq!(found, kv.index_of_prefix(folder));
-                prop_assert!(kv.list(folder).iter().all(|it| it.modify_index <= found));
+                prop_assert!(kv.below(folder).all(|row| row.entry().modify_index <= found));
             }
         }
     }
@@ -295,7 +295,8 @@ proptest! {
         for (index, (command, _)) in (2..).zip(&history) {
             let applied = state.apply(index, command);
             prop_assert_eq!(applied, apply_to_model(&mut model, index, command));
-            let kept: BTreeMap<String, (Bytes, u64)> = state.kv.list("").into_iter()
+            let kept: BTreeMap<String, (Bytes, u64)> = state.kv.below("")
+                .map(kv::row::Row::entry)
                 .map(|entry| (entry.key, (entry.value, entry.modify_index)))
                 .collect();
             prop_assert_eq!(&kept, &model);
@@ -324,7 +325,7 @@ proptest! {
                     prop_assert!(health.is_some_and(|health| health != Health::Critical));
                 }
             }
-            for locked in state.kv.list("").into_iter().map(|entry| state.locked(entry)) {
+            for locked in state.kv.below("").map(|row| state.locked(row.entry())) {
                 let is_alive = |id| sessions.iter().any(|entry| entry.session.id == id);
                 prop_assert!(locked.session.is_none_or(is_alive));
             }
