@@ -349,37 +349,24 @@ impl State {
         wanted: u64,
         session: Option<SessionId>,
     ) -> Result<(), String> {
-        let entry = self.kv.get(key);
-        if verb == KvVerb::CheckNotExists {
-            return match entry {
-                Some(_) => Err(format!("key {key:?} exists")),
-                None => Ok(()),
-            };
-        }
-        let Some(entry) = entry else {
-            let what = if verb == KvVerb::CheckIndex {
-                "index"
-            } else {
-                "session"
-            };
-            return Err(format!("failed to check {what}, key {key:?} doesn't exist"));
-        };
-        if verb == KvVerb::CheckIndex && entry.modify_index != wanted {
-            let now = entry.modify_index;
-            return Err(format!(
-                "failed index check for key {key:?}, current modify index {now} != {wanted}"
-            ));
-        }
+        let modified = self.kv.get(key).map(|entry| entry.modify_index);
         let holder = self.tables.locks.get(key).session;
-        if verb == KvVerb::CheckSession && holder != session {
-            let shown = |id: Option<SessionId>| id.map_or_else(String::new, |id| id.to_string());
-            return Err(format!(
+        let shown = |id: Option<SessionId>| id.map_or_else(String::new, |id| id.to_string());
+        let missing = |what: &str| format!("failed to check {what}, key {key:?} doesn't exist");
+        match (verb, modified) {
+            (KvVerb::CheckNotExists, Some(_)) => Err(format!("key {key:?} exists")),
+            (KvVerb::CheckIndex, None) => Err(missing("index")),
+            (KvVerb::CheckIndex, Some(now)) if now != wanted => Err(format!(
+                "failed index check for key {key:?}, current modify index {now} != {wanted}"
+            )),
+            (KvVerb::CheckSession, None) => Err(missing("session")),
+            (KvVerb::CheckSession, Some(_)) if holder != session => Err(format!(
                 "failed session check for key {key:?}, current session {:?} != {:?}",
                 shown(holder),
                 shown(session)
-            ));
+            )),
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     fn operate_on_node(
