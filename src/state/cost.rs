@@ -44,7 +44,7 @@ impl State {
                     + catalog.check_ids_of_node(&node).take(limit).count()
             }
             Query::Checks(ChecksOf::State(Some(status @ (Health::Warning | Health::Critical)))) => {
-                catalog.failing(*status).take(limit).count()
+                catalog.indexes.failing(*status).take(limit).count()
             }
             Query::Checks(ChecksOf::State(_))
             | Query::Services { .. }
@@ -70,10 +70,6 @@ impl State {
             && (entry.skip_node_update || !self.changes_node(&entry.node))
     }
 
-    pub(crate) fn has_check(&self, node: &str, id: &str) -> bool {
-        self.tables.catalog.check(&lower(node), id).is_some()
-    }
-
     fn rows_of_service(&self, name: &str, limit: usize) -> usize {
         let (catalog, name) = (&self.tables.catalog, lower(name));
         let mut rows = 0;
@@ -91,7 +87,7 @@ impl State {
 
     /// The rows that [`Self::service_tags`] visits.
     pub fn rows_of_service_tags(&self) -> usize {
-        self.tables.catalog.tag_count()
+        self.tables.catalog.indexes.tag_count()
     }
 
     /// Like [`Self::rows_read`], for one caller. A listing of keys skips the folders in which the
@@ -174,7 +170,7 @@ impl State {
     }
 
     fn changes_check_of_node(&self, node: &str, check: &Check) -> bool {
-        let stored = || self.tables.catalog.check(&lower(node), &check.id);
+        let stored = || self.node_check(node, &check.id);
         check.service_id.is_empty() && stored().is_none_or(|old| *old.check != *check)
     }
 

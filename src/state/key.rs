@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub struct Key(#[serde(deserialize_with = "owned")] EcoString);
 
 /// `EcoString` would ask to borrow its text, which a snapshot that is streamed cannot lend.
-fn owned<'de, D: Deserializer<'de>>(deserializer: D) -> Result<EcoString, D::Error> {
+pub(crate) fn owned<'de, D: Deserializer<'de>>(deserializer: D) -> Result<EcoString, D::Error> {
     String::deserialize(deserializer).map(EcoString::from)
 }
 

@@ -1,5 +1,6 @@
 //! Queries that read more than one table.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -172,18 +173,15 @@ impl State {
             let Some(service) = service.filter(|entry| keep(&entry.service)) else {
                 continue;
             };
-            if !nodes.contains_key(node) {
-                let Some(entry) = self.nodes.get(node.as_str()) else {
-                    continue;
-                };
-                let known = (
-                    Arc::new(self.catalog_node(entry.clone())),
-                    catalog.checks_of(node, ""),
-                );
-                nodes.insert(node, known);
-            }
-            let Some((shown, node_checks)) = nodes.get(node) else {
-                continue;
+            let (shown, node_checks) = match nodes.entry(node) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(place) => {
+                    let Some(entry) = self.nodes.get(node.as_str()) else {
+                        continue;
+                    };
+                    let shown = Arc::new(self.catalog_node(entry.clone()));
+                    place.insert((shown, catalog.checks_of(node, "")))
+                }
             };
             let mut checks = node_checks.clone();
             checks.extend(catalog.checks_of(node, id.as_str()));
@@ -224,7 +222,7 @@ impl State {
 
     /// The name of each service, with the sorted tags of all its instances.
     pub fn service_tags(&self) -> BTreeMap<String, Vec<String>> {
-        self.tables.catalog.tags()
+        self.tables.catalog.indexes.tags()
     }
 
     /// The names of the nodes with this address, sorted.
@@ -239,7 +237,7 @@ impl State {
 
     /// The names of the services that have an instance with this address, sorted.
     pub fn services_at(&self, address: IpAddr) -> impl Iterator<Item = &str> {
-        self.tables.catalog.services_at(address)
+        self.tables.catalog.indexes.services_at(address)
     }
 
     /// Summarizes each service, sorted by name. Includes only visible instances whose node has all the
@@ -321,7 +319,7 @@ impl State {
                     .collect()
             }
             ChecksOf::State(Some(status @ (Health::Warning | Health::Critical))) => {
-                let failing = catalog.failing(*status);
+                let failing = catalog.indexes.failing(*status);
                 failing
                     .filter_map(|(node, id)| catalog.check(node, id.as_str()))
                     .collect()

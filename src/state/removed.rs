@@ -56,7 +56,12 @@ impl Removals {
             index,
         };
         self.rows.insert(removal.raft_id, entry);
-        self.prune(REMOVALS_MAX);
+        while self.rows.len() > REMOVALS_MAX
+            && let Some(oldest) = self.rows.values().min_by_key(|entry| entry.index)
+        {
+            let raft_id = oldest.removal.raft_id;
+            self.rows.remove(&raft_id);
+        }
         Applied::Done
     }
 
@@ -78,16 +83,6 @@ impl Removals {
     /// Whether no removal is recorded.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
-    }
-
-    fn prune(&mut self, limit: usize) {
-        while self.rows.len() > limit {
-            let oldest = self.rows.values().min_by_key(|entry| entry.index);
-            let Some(oldest) = oldest.map(|entry| entry.removal.raft_id) else {
-                return;
-            };
-            self.rows.remove(&oldest);
-        }
     }
 }
 

@@ -9,7 +9,6 @@ use quorate_base::acl::Level::{Read, Write};
 use quorate_base::acl::{Authorizer, DefaultPolicy, Denial, Grant, Holder, Resource, Rule, Source};
 use quorate_base::types::{Check, NodeId, Service, SessionId};
 
-use crate::catalog::lower;
 use crate::{Command, Deregistration, KvVerb, NodeEntry, Registration, State, TxnOp, TxnVerb};
 
 type Decision = Result<(), Denial>;
@@ -129,7 +128,7 @@ impl State {
         beside: Option<&Service>,
         authorizer: &Authorizer,
     ) -> Decision {
-        if let Some(old) = self.tables.catalog.check(&lower(node), &check.id) {
+        if let Some(old) = self.node_check(node, &check.id) {
             self.permit_owner(node, old.service.as_deref(), authorizer)?;
         }
         let stored = self.service(node, &check.service_id);
@@ -168,10 +167,7 @@ impl State {
             .or_else(|denial| {
                 let service = match (&what.service_id, &what.check_id) {
                     (Some(id), _) => self.service(&what.node, id),
-                    (None, Some(id)) => {
-                        let check = self.tables.catalog.check(&lower(&what.node), id);
-                        check.and_then(|check| check.service)
-                    }
+                    (None, Some(id)) => self.node_check(&what.node, id).and_then(|it| it.service),
                     (None, None) => None,
                 };
                 authorizer.require(Resource::Service, Write, &service.ok_or(denial)?.name)
@@ -234,7 +230,7 @@ impl State {
             }
             TxnOp::Check {
                 verb, node, check, ..
-            } => match self.tables.catalog.check(&lower(node), &check.id) {
+            } => match self.node_check(node, &check.id) {
                 Some(old) if !matches!(verb, Set | Cas) => {
                     self.permit_owner(node, old.service.as_deref(), authorizer)
                 }

@@ -79,16 +79,11 @@ pub enum Primary {
     /// This one, also after it is renamed.
     Own,
     Other {
-        #[serde(deserialize_with = "owned_name")]
+        #[serde(deserialize_with = "crate::key::owned")]
         name: EcoString,
         /// For how long copied tokens work without it; `None` for no limit.
         copy_ttl: Option<Duration>,
     },
-}
-
-/// A snapshot is read from a stream, which cannot lend the text that `EcoString` asks for.
-fn owned_name<'de, D: serde::Deserializer<'de>>(from: D) -> Result<EcoString, D::Error> {
-    String::deserialize(from).map(EcoString::from)
 }
 
 impl Primary {

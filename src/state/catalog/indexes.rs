@@ -16,7 +16,7 @@ pub(super) type RowKey = (Key, Key);
 
 /// The secondary indexes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Indexes {
+pub(crate) struct Indexes {
     /// The checks that are not passing.
     failing: OrdSet<(Health, RowKey)>,
     /// Counts the instances of a service under `(name, None)`, and the uses of each of its tags
@@ -58,13 +58,13 @@ impl Indexes {
     }
 
     /// The checks with a status other than passing, sorted by node and id.
-    pub(super) fn failing(&self, status: Health) -> impl Iterator<Item = &RowKey> {
+    pub(crate) fn failing(&self, status: Health) -> impl Iterator<Item = &RowKey> {
         let rows = self.failing.range((status, ("".into(), "".into()))..);
         rows.map_while(move |(own, at)| (*own == status).then_some(at))
     }
 
     /// The name of each service, with the sorted tags of all its instances.
-    pub(super) fn tags(&self) -> BTreeMap<String, Vec<String>> {
+    pub(crate) fn tags(&self) -> BTreeMap<String, Vec<String>> {
         let mut services: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (name, tag) in self.tags.keys() {
             let tags = services.entry(name.as_str().to_owned()).or_default();
@@ -74,12 +74,12 @@ impl Indexes {
     }
 
     /// The number of names and tags that [`Self::tags`] returns.
-    pub(super) fn tag_count(&self) -> usize {
+    pub(crate) fn tag_count(&self) -> usize {
         self.tags.len()
     }
 
     /// The names of the services that have an instance with this address.
-    pub(super) fn services_at(&self, address: IpAddr) -> impl Iterator<Item = &str> {
+    pub(crate) fn services_at(&self, address: IpAddr) -> impl Iterator<Item = &str> {
         let rows = self.addresses.range((address, Key::from(""))..);
         rows.map_while(move |((own, name), _)| (*own == address).then_some(name.as_str()))
     }

@@ -12,7 +12,6 @@ pub(super) mod nodes;
 pub(super) mod register;
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -47,7 +46,7 @@ pub(super) struct Catalog {
     by_service: ChangeIndexes,
     by_node: ChangeIndexes,
     #[serde(skip)]
-    indexes: Indexes,
+    pub(super) indexes: Indexes,
 }
 
 reindex_on_load!(Catalog);
@@ -338,21 +337,6 @@ impl Catalog {
         self.services.iter().map(|((node, _), entry)| (node, entry))
     }
 
-    /// The name of each service, with the sorted tags of all its instances.
-    pub(super) fn tags(&self) -> BTreeMap<String, Vec<String>> {
-        self.indexes.tags()
-    }
-
-    /// The number of names and tags that [`Self::tags`] returns.
-    pub(super) fn tag_count(&self) -> usize {
-        self.indexes.tag_count()
-    }
-
-    /// The names of the services that have an instance with this address.
-    pub(super) fn services_at(&self, address: IpAddr) -> impl Iterator<Item = &str> {
-        self.indexes.services_at(address)
-    }
-
     /// The number of service instances and checks.
     pub(super) fn len(&self) -> usize {
         self.services.len() + self.checks.len()
@@ -449,11 +433,6 @@ impl Catalog {
         let rows = rows_of(&self.checks, node).map(|(_, row)| row);
         rows.filter(move |row| keep(&row.entry(name, |_| None)))
             .map(|row| self.entry(node, row))
-    }
-
-    /// The node and id of each check that is warning or critical, sorted.
-    pub(super) fn failing(&self, status: Health) -> impl Iterator<Item = &(Key, Key)> {
-        self.indexes.failing(status)
     }
 
     fn entry(&self, node: &Key, row: &CheckRow) -> CheckEntry {

@@ -102,7 +102,7 @@ impl Class {
             || id == CLOUD_NOTICE
             || id == ADDRESS_FAULT
             || id.starts_with(SERVICE_MAINTENANCE);
-        if is_maintenance || state.is_none_or(|state| state.has_check(node, id)) {
+        if is_maintenance || state.is_none_or(|state| state.node_check(node, id).is_some()) {
             Self::Health
         } else {
             Self::Record
