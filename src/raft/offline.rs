@@ -21,9 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::delays::StoredDelay;
 use super::log::{LogError, LogStore, Scan, drop_entries};
 use super::snapshot::{self, SnapshotError};
-use super::type_config::{
-    Contents, Entry, LogId, Peer, SnapshotMeta, StoredMembership, index_and_term,
-};
+use super::type_config::{Contents, LogId, Peer, SnapshotMeta, StoredMembership, index_and_term};
 
 /// A failure to read or rewrite the raft data.
 #[derive(Debug, thiserror::Error)]
@@ -155,7 +153,7 @@ pub fn write_snapshot(
     let dir = &Location::real(dir);
     let data = Data::read(dir, own)?;
     let end = data.end(dir, upto)?;
-    let mut replay = data.replay(dir, end)?;
+    let mut state = data.replay(dir, end)?;
     if !peers.iter().any(|peer| peer.is_voter) {
         let reason = "it has no voter".to_owned();
         return Err(OfflineError::Refused { reason });
@@ -170,20 +168,20 @@ pub fn write_snapshot(
         reason: error.to_string(),
     })?;
     // If an operator removed one of these servers earlier, allow it to be a member again.
-    replay.state.readmit(peers.iter().map(|peer| peer.id));
+    state.readmit(peers.iter().map(|peer| peer.id));
     // Several survivors write their snapshots at different entries, and would disagree about indexes.
     let is_repeated = data.start.applied == end && *data.start.membership.log_id() == end;
     if upto == Upto::Last && !is_repeated {
-        replay.state.skip_lost_indexes(lost_clusters);
+        state.skip_lost_indexes(lost_clusters);
     }
     let meta = SnapshotMeta {
         last_log_id: end,
         last_membership: StoredMembership::new(end, membership),
     };
     // Any session may hold a lock that only the lost servers knew of.
-    let sessions = replay.state.sessions(&SessionsOf::All);
+    let sessions = state.sessions(&SessionsOf::All);
     let longest = sessions.iter().map(|entry| entry.session.lock_delay).max();
-    let mut contents = Contents::from(replay.state);
+    let mut contents = Contents::from(state);
     let delay = longest.and_then(StoredDelay::of_all_keys);
     contents.lock_delays.extend(delay);
     Ok(snapshot::replace(&snapshot_dir(dir), &meta, &contents)?)
@@ -193,7 +191,7 @@ pub fn write_snapshot(
 /// does not know that they are committed. This only reads, so it also works beside an idle node. Blocks.
 pub fn last_state(dir: &Location, own: RaftId) -> Result<State, OfflineError> {
     let data = Data::read(dir, own)?;
-    Ok(data.replay(dir, data.last())?.state)
+    data.replay(dir, data.last())
 }
 
 /// The index and the term of a log entry.
@@ -218,34 +216,18 @@ pub fn drop_covered(dir: &Path, own: RaftId) -> Result<(), OfflineError> {
     }
 }
 
-/// The state while the log is being replayed.
-#[derive(Debug, Clone, Default)]
-struct Replay {
+/// What the newest snapshot holds. Log entries are replayed on top of it.
+#[derive(Debug, Default)]
+struct Start {
     state: State,
     applied: Option<LogId>,
     membership: StoredMembership,
 }
 
-impl Replay {
-    fn apply(&mut self, entry: Entry) {
-        self.applied = Some(entry.log_id);
-        match entry.payload {
-            EntryPayload::Blank => {}
-            EntryPayload::Normal(proposal) => {
-                self.state.apply(entry.log_id.index(), &proposal.0);
-            }
-            EntryPayload::Membership(membership) => {
-                self.membership = StoredMembership::new(Some(entry.log_id), membership);
-            }
-        }
-    }
-}
-
 /// Log and snapshot of one server.
 struct Data {
     scan: Scan,
-    /// The state from the newest snapshot. Log entries are replayed on top of it.
-    start: Replay,
+    start: Start,
 }
 
 impl Data {
@@ -266,25 +248,28 @@ impl Data {
             None
         };
         let start = match stored_snapshot {
-            Some(stored_snapshot) => Replay {
+            Some(stored_snapshot) => Start {
                 state: stored_snapshot.snapshot.into_contents()?.state,
                 applied: stored_snapshot.meta.last_log_id,
                 membership: stored_snapshot.meta.last_membership,
             },
-            None => Replay::default(),
+            None => Start::default(),
         };
         Ok(Self { scan, start })
     }
 
-    fn replay(&self, dir: &Location, end: Option<LogId>) -> Result<Replay, OfflineError> {
-        let mut replay = self.start.clone();
+    /// The state after the entries up to `end`.
+    fn replay(&self, dir: &Location, end: Option<LogId>) -> Result<State, OfflineError> {
+        let mut state = self.start.state.clone();
         self.scan
             .for_each_after(&log_dir(dir), self.start.applied, |entry| {
-                if Some(entry.log_id) <= end {
-                    replay.apply(entry);
+                if Some(entry.log_id) <= end
+                    && let EntryPayload::Normal(proposal) = entry.payload
+                {
+                    state.apply(entry.log_id.index(), &proposal.0);
                 }
             })?;
-        Ok(replay)
+        Ok(state)
     }
 
     fn last(&self) -> Option<LogId> {
