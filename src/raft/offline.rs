@@ -122,7 +122,7 @@ pub fn look(dir: &Location, own: RaftId) -> Result<Stored, OfflineError> {
     let mut peers = data.last_configuration(dir)?;
     peers.sort_by(|a, b| (&a.peer.name, a.id).cmp(&(&b.peer.name, b.id)));
     Ok(Stored {
-        term: data.scan.vote.map_or(0, |vote| vote.leader_id.term),
+        term: data.scan.state.vote.map_or(0, |vote| vote.leader_id.term),
         last: data.last().as_ref().map(index_and_term),
         snapshot: data.start.applied.as_ref().map(index_and_term),
         committed: data.committed().map(|id| id.index()),
@@ -200,7 +200,7 @@ pub type EntryId = (u64, u64);
 /// The log's last entry. Blocks.
 pub fn last_entry(dir: &Location) -> Result<Option<EntryId>, OfflineError> {
     let scan = Scan::read(&log_dir(dir))?;
-    Ok(scan.last().as_ref().map(index_and_term))
+    Ok(scan.state.last.as_ref().map(index_and_term))
 }
 
 /// Purges the log entries that the newest snapshot covers, and keeps the vote. Blocks.
@@ -237,14 +237,14 @@ impl Data {
         } else {
             Scan::default()
         };
-        if let Some(owner) = scan.owner.filter(|owner| *owner != own) {
+        if let Some(owner) = scan.state.owner.filter(|owner| *owner != own) {
             let dir = dir.path().to_owned();
             return Err(OfflineError::Foreign { dir, owner, own });
         }
         let stored_snapshot = if snapshot_dir(dir).is_dir() {
-            snapshot::look(&snapshot_dir(dir), scan.purged)?.0
+            snapshot::look(&snapshot_dir(dir), scan.state.purged)?.0
         } else {
-            snapshot::check_covers_purged(snapshot_dir(dir).path(), None, scan.purged, &[])?;
+            snapshot::check_covers_purged(snapshot_dir(dir).path(), None, scan.state.purged, &[])?;
             None
         };
         let start = match stored_snapshot {
@@ -273,11 +273,11 @@ impl Data {
     }
 
     fn last(&self) -> Option<LogId> {
-        self.scan.last().max(self.start.applied)
+        self.scan.state.last.max(self.start.applied)
     }
 
     fn committed(&self) -> Option<LogId> {
-        self.scan.committed.max(self.start.applied)
+        self.scan.state.committed.max(self.start.applied)
     }
 
     /// The last log entry that the new snapshot will cover.

@@ -35,8 +35,8 @@ pub(super) fn open_stores(
     // The log and the snapshots hold every secret of the cluster.
     dir.create_private_dir().map_err(LogError::io(dir.path()))?;
     let (log, closed) = LogStore::open_at(&log, local_id)?;
-    let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
-    match SnapshotStore::open(Some(snapshots), bounds.purged) {
+    let state = log.state().map_err(|error| RaftError::restore(&error))?;
+    match SnapshotStore::open(Some(snapshots), state.purged) {
         Ok(snapshots) => Ok((log, closed, snapshots)),
         Err(error) => {
             // Unlock the directory, so that the caller can try again.
@@ -50,7 +50,7 @@ pub(super) fn open_stores(
 /// Raises the saved term to that of the last entry. A server that was recovered from a snapshot has
 /// lost its vote with its log, and would otherwise lead again in a term that is over.
 pub(super) async fn restore_term(log: &mut LogStore, local_id: RaftId) -> io::Result<()> {
-    let (_index, term) = log.bounds()?.last.as_ref().map_or((0, 0), index_and_term);
+    let (_index, term) = log.state()?.last.as_ref().map_or((0, 0), index_and_term);
     let saved = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
     if saved < term {
         log.save_vote(&Vote::new(term, local_id)).await?;

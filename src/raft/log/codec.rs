@@ -63,14 +63,17 @@ impl Unreadable {
 
 /// All that the log holds besides its entries. A checkpoint stores it.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) struct State {
-    pub(super) vote: Option<Vote>,
+pub(crate) struct State {
+    pub(crate) vote: Option<Vote>,
     /// The last entry or, if there is none, the last purged entry.
-    pub(super) last: Option<LogId>,
-    pub(super) committed: Option<LogId>,
-    pub(super) purged: Option<LogId>,
+    pub(crate) last: Option<LogId>,
+    /// The last entry that the log marks as committed. The commit index is saved without an fsync
+    /// and may be out of date, so later entries may be committed too.
+    pub(crate) committed: Option<LogId>,
+    /// The last entry that was purged.
+    pub(crate) purged: Option<LogId>,
     /// The raft node that owns the log.
-    pub(super) owner: Option<RaftId>,
+    pub(crate) owner: Option<RaftId>,
 }
 
 impl State {

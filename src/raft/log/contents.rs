@@ -10,7 +10,7 @@ use quorate_base::types::RaftId;
 use super::super::type_config::{Entry, LogId};
 use super::codec::{Action, Record, State, Stored as _};
 use super::mark::Position;
-use super::{LogBounds, next_index, offset};
+use super::{next_index, offset};
 
 /// A new file starts after this many bytes. Opening the log reads one file at a time, so this must
 /// stay well below a server's memory budget of 25 MiB.
@@ -58,13 +58,6 @@ impl Contents {
         Self {
             bytes_max,
             ..Self::default()
-        }
-    }
-
-    pub(super) const fn bounds(&self) -> LogBounds {
-        LogBounds {
-            purged: self.state.purged,
-            last: self.state.last,
         }
     }
 

@@ -47,7 +47,7 @@ pub(super) use backlog::Backlog;
 use quorate_base::host::{Location, SyncTimes, propagate_panic};
 use quorate_base::types::RaftId;
 
-use codec::{Action, Record};
+use codec::{Action, Record, State};
 use contents::Contents;
 use disk::{Disk, writer_exited};
 pub(super) use scan::Scan;
@@ -85,7 +85,6 @@ struct Shared {
     disk: Option<Disk>,
     /// Whether a vote has been persisted since the log was opened.
     voted: watch::Sender<bool>,
-    sync_times: SyncTimes,
     vote_times: SyncTimes,
     backlog: Backlog,
     /// Whether a task waits to call [`Self::flush`].
@@ -110,15 +109,6 @@ impl Drop for Shared {
     fn drop(&mut self) {
         self.flush();
     }
-}
-
-/// Where a log begins and ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct LogBounds {
-    /// The last entry that was purged.
-    pub(super) purged: Option<LogId>,
-    /// The last entry or, if the log is empty, the last purged entry.
-    pub(super) last: Option<LogId>,
 }
 
 /// Signals that every handle to the log has been dropped and its directory is unlocked.
@@ -166,13 +156,11 @@ impl LogStore {
         disk: Option<Disk>,
         (sender, open): (Open, mpsc::Receiver<()>),
     ) -> (Self, Closed) {
-        let sync_times = disk.as_ref().map(|disk| disk.sync_times.clone());
         let shared = Arc::new(Shared {
             contents: Mutex::new(contents),
             disk,
             vote_times: SyncTimes::default(),
             voted: watch::Sender::new(false),
-            sync_times: sync_times.unwrap_or_default(),
             backlog: Backlog::default(),
             is_flush_due: AtomicBool::new(false),
             _open: sender,
@@ -180,9 +168,9 @@ impl LogStore {
         (Self { shared }, Closed { open, writer: None })
     }
 
-    /// Where the log begins and ends.
-    pub(super) fn bounds(&self) -> io::Result<LogBounds> {
-        Ok(self.lock()?.bounds())
+    /// Where the log begins and ends, its vote and its owner.
+    pub(super) fn state(&self) -> io::Result<State> {
+        Ok(self.lock()?.state.clone())
     }
 
     /// Whether there is a log in a directory.
@@ -223,7 +211,7 @@ impl LogStore {
 
     /// Returns a handle that tells how long this log's syncs take. It does not keep the log open.
     pub(super) fn sync_times(&self) -> SyncTimes {
-        self.shared.sync_times.clone()
+        self.disk().map_or_default(|disk| disk.sync_times.clone())
     }
 
     /// Like [`Self::sync_times`], for votes only.
@@ -321,10 +309,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
-        let bounds = self.bounds()?;
+        let state = self.state()?;
         Ok(LogState {
-            last_purged_log_id: bounds.purged,
-            last_log_id: bounds.last,
+            last_purged_log_id: state.purged,
+            last_log_id: state.last,
         })
     }
 
@@ -409,7 +397,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// of the log past the truncated entries. If a crash then undid the truncation, the log would
     /// start after its own end, and could not be opened.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
-        let keep = last_log_id.max(self.bounds()?.purged);
+        let keep = last_log_id.max(self.state()?.purged);
         self.write_synced(Action::TruncateAfter(keep)).await
     }
 

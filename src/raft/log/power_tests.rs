@@ -14,12 +14,12 @@ use super::*;
 type Seen = (Option<Vote>, Option<LogId>);
 
 async fn seen(log: &mut LogStore) -> Seen {
-    (log.read_vote().await.unwrap(), log.bounds().unwrap().last)
+    (log.read_vote().await.unwrap(), log.state().unwrap().last)
 }
 
 /// Makes a random change, and waits until it is synced.
 async fn change(log: &mut LogStore, term: u64, rng: &mut StdRng) {
-    let last = log.bounds().unwrap().last;
+    let last = log.state().unwrap().last;
     match rng.random_range(0..8) {
         0 => log.save_vote(&Vote::new(term, LOCAL)).await.unwrap(),
         1 => {
@@ -97,7 +97,7 @@ async fn files_open_after_any_power_loss() {
             .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
         let now = has_kept(&mut log, points[passed - 1].1, seed).await;
-        assert_eq!((scan.vote, scan.last()), now, "seed {seed}");
+        assert_eq!((scan.state.vote, scan.state.last), now, "seed {seed}");
         append(&mut log, vec![entry(99, next_index(now.1), 1)]).await;
         close(log, closed).await;
         assert!(

@@ -2,25 +2,17 @@
 //! lock, so it works on a read-only file system.
 
 use quorate_base::host::Location;
-use quorate_base::types::RaftId;
 
-use super::super::type_config::{Entry, LogId, Vote};
+use super::super::type_config::{Entry, LogId};
 use super::check::Examined;
+use super::codec::State;
 use super::contents::Contents;
 use super::{LogError, READ_BYTES_MAX, files, next_index};
 
 /// The metadata of an on-disk log, and the location of each entry.
 #[derive(Debug, Default)]
 pub(crate) struct Scan {
-    /// The raft node that owns the log.
-    pub(crate) owner: Option<RaftId>,
-    /// The last vote.
-    pub(crate) vote: Option<Vote>,
-    /// The last entry that the log marks as committed. The commit index is saved without an fsync
-    /// and may be out of date, so later entries may be committed too.
-    pub(crate) committed: Option<LogId>,
-    /// The last entry that was purged.
-    pub(crate) purged: Option<LogId>,
+    pub(crate) state: State,
     /// Whether the log has a torn end. That was never acknowledged, and is dropped at the next
     /// start.
     pub(crate) is_torn: bool,
@@ -34,20 +26,11 @@ impl Scan {
     /// Any error that would prevent the server from opening this log.
     pub(crate) fn read(dir: &Location) -> Result<Self, LogError> {
         let found = Examined::read(dir, None)?;
-        let state = &found.contents.state;
         Ok(Self {
-            owner: state.owner,
-            vote: state.vote,
-            committed: state.committed,
-            purged: state.purged,
+            state: found.contents.state.clone(),
             is_torn: found.is_torn(),
             contents: found.contents,
         })
-    }
-
-    /// The last entry or, if the log is empty, the last purged entry.
-    pub(crate) const fn last(&self) -> Option<LogId> {
-        self.contents.state.last
     }
 
     /// Visits, in order, the entries that follow the given log id. Holds only a few at a time.

@@ -129,9 +129,9 @@ async fn synced_data_survives_reopen() {
 
     let (mut log, _closed) = reopen(log, closed, dir.path()).await;
     assert_eq!(log.read_vote().await.unwrap(), Some(vote));
-    let bounds = log.bounds().unwrap();
-    assert_eq!(bounds.purged, Some(LogId::new_term_index(3, 1)));
-    assert_eq!(bounds.last, Some(LogId::new_term_index(3, 7)));
+    let state = log.state().unwrap();
+    assert_eq!(state.purged, Some(LogId::new_term_index(3, 1)));
+    assert_eq!(state.last, Some(LogId::new_term_index(3, 7)));
     assert_eq!(
         log.read_committed().await.unwrap(),
         Some(LogId::new_term_index(3, 6))
@@ -229,7 +229,7 @@ async fn log_cut_anywhere_in_its_last_entry_opens_without_it() {
         // Without the sync mark, the entry looks as if it had never been synced.
         let (mut log, _closed) = LogStore::open(Some(copy.path()), LOCAL).unwrap();
         assert_eq!(
-            log.bounds().unwrap().last,
+            log.state().unwrap().last,
             Some(LogId::new_term_index(1, 0)),
             "cut at {end}"
         );

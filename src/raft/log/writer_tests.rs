@@ -132,7 +132,8 @@ async fn purged_file_that_a_power_loss_brings_back_is_removed_again() {
     assert_eq!(
         Scan::read(&Location::real(dir.path()))
             .unwrap()
-            .last()
+            .state
+            .last
             .unwrap()
             .index(),
         8201

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use quorate_base::datadir::Reset;
-use quorate_base::types::remedy;
+use quorate_base::types::{join_with, remedy};
 
 /// A snapshot that cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -69,9 +69,6 @@ fn not_readable(damaged: &[PathBuf]) -> String {
     if damaged.is_empty() {
         return String::new();
     }
-    let names: Vec<String> = damaged
-        .iter()
-        .map(|path| path.display().to_string())
-        .collect();
-    format!("; damaged: {}", names.join(", "))
+    let names = damaged.iter().map(|path| path.display());
+    format!("; damaged: {}", join_with(names, ", "))
 }

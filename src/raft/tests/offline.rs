@@ -82,7 +82,7 @@ async fn recovered_single_server_keeps_all_writes() {
     assert_eq!(after.snapshot, before.last);
     // A new server that replayed the old log would use the old voter set for a while.
     let log = Scan::read(&Location::real(dir.join("raft/log"))).unwrap();
-    assert_eq!(log.purged, log.last());
+    assert_eq!(log.state.purged, log.state.last);
 
     let last = cluster.start(id(2)).await;
     let last = leader(&[last]).await;
