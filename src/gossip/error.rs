@@ -167,38 +167,15 @@ pub enum GossipError {
     },
 }
 
-/// The stage at which a TCP request to another agent can time out.
-///
-/// [`GossipError::Timeout`] stores the step as a string. No code outside this file creates or
-/// compares those strings.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Step {
-    Connect,
-    Write,
-    Read,
-}
-
-impl Step {
-    pub(super) const fn timed_out(self, addr: SocketAddr) -> GossipError {
-        let step = self.text();
-        GossipError::Timeout { addr, step }
-    }
-
-    const fn text(self) -> &'static str {
-        match self {
-            Self::Connect => "connecting to",
-            Self::Write => "writing to",
-            Self::Read => "reading from",
-        }
-    }
-}
+/// The step of a [`GossipError::Timeout`] that happened before there was a connection.
+pub(super) const CONNECTING: &str = "connecting to";
 
 impl GossipError {
     /// Whether no TCP connection could be established.
     pub fn is_unanswered(&self) -> bool {
         match self {
             Self::Connect { .. } => true,
-            Self::Timeout { step, .. } => *step == Step::Connect.text(),
+            Self::Timeout { step, .. } => *step == CONNECTING,
             _ => false,
         }
     }

@@ -191,7 +191,7 @@ mod tests {
     use quorate_base::types::NodeId;
 
     use super::*;
-    use crate::error::Step;
+    use crate::error::CONNECTING;
     use crate::testing::announcement_of;
 
     fn connect(kind: ErrorKind) -> GossipError {
@@ -213,15 +213,15 @@ mod tests {
     fn only_remote_failures_count_against_suspect() {
         let suspect = Identity::of(&announcement_of("s1", 1), 0);
         let addr = suspect.addr;
-        let late = |step: Step| Err(step.timed_out(addr));
+        let late = |step| Err(GossipError::Timeout { addr, step });
         let rows = [
             (Ok(Partner::Other(suspect.node_id)), Check::Answered),
             (Ok(Partner::Other(NodeId::new(9))), Check::Gone),
             (Ok(Partner::Own), Check::Gone),
             (Err(connect(ErrorKind::ConnectionRefused)), Check::Gone),
             (Err(connect(ErrorKind::HostUnreachable)), Check::Unreachable),
-            (late(Step::Connect), Check::Unreachable),
-            (late(Step::Read), Check::Silent),
+            (late(CONNECTING), Check::Unreachable),
+            (late("reading from"), Check::Silent),
             (Err(GossipError::LeavingThere { addr }), Check::Silent),
             (Err(GossipError::Early { addr }), Check::Unknown),
             // Too many open files here.

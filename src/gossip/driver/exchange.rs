@@ -11,9 +11,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Driver;
 use crate::call::Partner;
-use crate::error::{GossipError, Step};
+use crate::error::{CONNECTING, GossipError};
 use crate::key::Fingerprint;
-use crate::machine::Machine;
+use crate::machine::{Machine, PushPull};
 use crate::wire::{
     Encryption, Header, Lineage, Malformed, Message, Mismatch, Side, StreamError, malformed,
     read_body, read_header, write_message,
@@ -31,9 +31,7 @@ pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, G
     // Even if nothing answers yet, that machine may join this one later.
     driver.trust.name(addr.ip());
     let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
-    finish(driver, addr, |machine, now| {
-        machine.push_pull(now, |it| it.handle_response(addr, answer?))
-    })
+    finish(driver, addr, |it| it.handle_response(addr, answer?))
 }
 
 /// Exchanges member lists with the agent at `addr` (a push/pull). If `wanted` is set, it must match
@@ -45,9 +43,7 @@ pub(crate) async fn exchange(
     limit: Duration,
 ) -> Result<Partner, GossipError> {
     let answer = request(driver, addr, limit, |it| Some(it.list()?.to(wanted))).await;
-    finish(driver, addr, |machine, now| {
-        machine.push_pull(now, |it| it.handle_or_defer(addr, answer?))
-    })
+    finish(driver, addr, |it| it.handle_or_defer(addr, answer?))
 }
 
 /// Checks over TCP whether the member `node_id` answers at `addr`.
@@ -58,9 +54,7 @@ pub(crate) async fn ping(
 ) -> Result<Partner, GossipError> {
     let limit = driver.tuning.confirmation;
     let answer = request(driver, addr, limit, |it| it.ping(node_id)).await;
-    finish(driver, addr, |machine, now| {
-        machine.push_pull(now, |it| it.handle_or_defer(addr, answer?))
-    })
+    finish(driver, addr, |it| it.handle_or_defer(addr, answer?))
 }
 
 /// Asks the agent at `addr` which clusters its own replaces.
@@ -75,9 +69,10 @@ pub(crate) async fn lineage(driver: &Driver, addr: SocketAddr) -> Option<Lineage
 fn finish(
     driver: &Driver,
     addr: SocketAddr,
-    take: impl FnOnce(&mut Machine, Instant) -> Result<Partner, GossipError>,
+    take: impl FnOnce(PushPull<'_>) -> Result<Partner, GossipError>,
 ) -> Result<Partner, GossipError> {
-    driver.step(take).inspect_err(|error| {
+    let taken = driver.step(|machine, now| machine.push_pull(now, take));
+    taken.inspect_err(|error| {
         debug!(%addr, %error, "push/pull failed");
         driver.step(|machine, _| machine.report.exchange_failed(error));
         if matches!(error, GossipError::KeyMismatch { .. }) {
@@ -95,17 +90,17 @@ pub(super) async fn request(
     make: impl FnOnce(&Machine) -> Option<Message>,
 ) -> Result<Message, GossipError> {
     let deadline = Instant::now() + limit;
-    let late = |step: Step| move |_elapsed| step.timed_out(addr);
+    let late = |step| move |_elapsed| GossipError::Timeout { addr, step };
     let mut stream = timeout_at(deadline, driver.host.connect(addr))
         .await
-        .map_err(late(Step::Connect))?
+        .map_err(late(CONNECTING))?
         .map_err(|source| GossipError::Connect { addr, source })?;
     let (request, encryption) = driver.step(|it, _| (make(it), it.encryption().clone()));
     let request = request.ok_or(GossipError::Stopped)?;
     let writing = write(driver, &mut stream, &encryption, Side::Caller, &request);
     let written = timeout_at(deadline, writing)
         .await
-        .map_err(late(Step::Write))?;
+        .map_err(late("writing to"))?;
     // Read the response even if the write failed. If the encryption keys do not match, the peer
     // sends an error and may close the connection before we finish writing.
     let reading = async {
@@ -121,7 +116,7 @@ pub(super) async fn request(
         .await
     };
     let answer = timeout_at(deadline, reading).await;
-    match (answer.map_err(late(Step::Read))?, written) {
+    match (answer.map_err(late("reading from"))?, written) {
         (Ok((answer, _)), _) => Ok(answer),
         (Err(error @ StreamError::Rejected(_)), _) | (Err(error), Ok(())) | (_, Err(error)) => {
             Err(to_gossip_error(addr, &encryption, error))

@@ -25,7 +25,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::Instant;
 
-use self::push_pull::PushPull;
+pub(crate) use self::push_pull::PushPull;
 use self::report::Report;
 use self::schedule::Schedule;
 use super::admission::{Admission, Scope};

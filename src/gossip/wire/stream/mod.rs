@@ -104,15 +104,9 @@ impl Header {
         self.mode == MODE_ENCRYPTED
     }
 
-    fn encode(self) -> [u8; HEADER_BYTES] {
-        let [a, b] = MAGIC;
-        let mut bytes = [0; HEADER_BYTES];
+    fn encode(self) -> Vec<u8> {
         let cluster = self.cluster.unwrap_or_default().bits().to_be_bytes();
-        let head = [a, b, VERSION, self.mode].into_iter().chain(cluster);
-        for (place, byte) in bytes.iter_mut().zip(head) {
-            *place = byte;
-        }
-        bytes
+        [MAGIC.as_slice(), &[VERSION, self.mode], &cluster].concat()
     }
 
     fn parse(bytes: [u8; HEADER_BYTES]) -> Result<Self, StreamError> {
@@ -142,7 +136,7 @@ impl Header {
 
     /// The additional authenticated data of a chunk.
     fn context(self, side: Side, number: u32, last: bool) -> Vec<u8> {
-        let mut context = self.encode().to_vec();
+        let mut context = self.encode();
         context.push(u8::from(side == Side::Listener));
         context.push(u8::from(last));
         context.extend_from_slice(&number.to_be_bytes());
