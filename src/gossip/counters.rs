@@ -1,9 +1,5 @@
 //! Gossip statistics, for `quorate info` and metrics.
 
-use quorate_base::types::MemberStatus;
-
-use super::table::List;
-
 /// Gauges and counters. The counters are reset when the agent restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counters {
@@ -44,17 +40,4 @@ pub struct Counters {
     pub exchanges: u64,
     /// Push/pulls that failed.
     pub exchanges_failed: u64,
-}
-
-impl Counters {
-    /// Returns these counters with the member counts filled in from `list`.
-    pub(super) fn with_members(self, list: &List) -> Self {
-        let roster = list.roster();
-        Self {
-            members: roster.len(),
-            failed: roster.count(MemberStatus::Failed),
-            left: roster.count(MemberStatus::Left),
-            ..self
-        }
-    }
 }

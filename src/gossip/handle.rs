@@ -84,10 +84,10 @@ impl Gossip {
     /// The address cannot be bound, the advertised address is unusable, or the announcement does
     /// not fit a datagram.
     pub fn start(config: GossipConfig) -> Result<Self, GossipError> {
-        let sockets = bind(&*config.host, config.bind)?;
+        let (listener, socket) = bind(&*config.host, config.bind)?;
         let mut announcement = config.announcement;
         if announcement.gossip_addr.port() == 0 {
-            announcement.gossip_addr.set_port(sockets.addr.port());
+            announcement.gossip_addr.set_port(listener.addr().port());
         }
         if !is_reachable(announcement.gossip_addr) {
             let addr = announcement.gossip_addr;
@@ -114,6 +114,7 @@ impl Gossip {
             machine.admission.start_deferring();
         }
         let state = (machine, config.keyring, trust);
+        let sockets = (listener, socket);
         Ok(Self::spawn(state, config.tuning, config.host, sockets))
     }
 
@@ -231,7 +232,7 @@ impl Gossip {
     /// Subscribes to recent conflicts between agents, such as duplicate node names, newest first. A
     /// recurring conflict is updated every second.
     pub fn conflicts(&self) -> watch::Receiver<Arc<[SeenConflict]>> {
-        self.driver.watch_conflicts()
+        self.driver.conflicts.subscribe()
     }
 
     /// Changes the metadata that this agent announces about itself, and broadcasts the result.
@@ -544,13 +545,9 @@ impl Gossip {
         state: (Machine, Keyring, Trust),
         tuning: Tuning,
         host: Arc<dyn Host>,
-        sockets: Sockets,
+        (listener, socket): Sockets,
     ) -> Self {
-        let Sockets {
-            listener,
-            socket,
-            addr,
-        } = sockets;
+        let addr = listener.addr();
         let (exchanges, due_exchanges) = mpsc::channel(CALLS_MAX);
         let (checks, due_checks) = mpsc::channel(CALLS_MAX);
         let calls = Calls { exchanges, checks };

@@ -39,7 +39,6 @@ pub struct Key {
     secret: Vec<u8>,
     cipher: Arc<LessSafeKey>,
     fingerprint: Fingerprint,
-    random: SystemRandom,
 }
 
 /// Identifies a key in logs without revealing the key. Consists of the first bytes of the key's
@@ -98,7 +97,6 @@ impl Key {
             secret: bytes.to_vec(),
             cipher: Arc::new(LessSafeKey::new(key)),
             fingerprint: Fingerprint(first.unwrap_or_default()),
-            random: SystemRandom::new(),
         })
     }
 
@@ -117,7 +115,7 @@ impl Key {
     /// provide a random nonce.
     pub fn encrypt(&self, context: &[u8], text: &[u8], out: &mut Vec<u8>) -> Option<()> {
         let mut nonce = [0; NONCE_LEN];
-        self.random.fill(&mut nonce).ok()?;
+        SystemRandom::new().fill(&mut nonce).ok()?;
         let mut body = text.to_vec();
         self.cipher
             .seal_in_place_append_tag(

@@ -356,15 +356,13 @@ impl Swim {
     pub(crate) fn broadcast(&mut self, table: &Table, news: &Broadcast) {
         let own = self.identity().node_id;
         let (key, urgency) = match news {
-            Broadcast::Announced { info, .. }
-                if info.server().is_none() && self.is_in_burst && info.node_id != own =>
-            {
+            Broadcast::Announced { info, .. } if info.server().is_some() => {
+                ((info.node_id, false), Urgency::High)
+            }
+            Broadcast::Announced { info, .. } if self.is_in_burst && info.node_id != own => {
                 ((info.node_id, false), Urgency::Bulk)
             }
-            Broadcast::Announced { info, .. } if info.server().is_none() => {
-                ((info.node_id, false), Urgency::Low)
-            }
-            Broadcast::Announced { info, .. } => ((info.node_id, false), Urgency::High),
+            Broadcast::Announced { info, .. } => ((info.node_id, false), Urgency::Low),
             Broadcast::Intent(intent) => ((intent.node_id, true), Urgency::High),
         };
         if let Some(bytes) = encode_news(news) {

@@ -12,13 +12,7 @@ use crate::error::GossipError;
 const BIND_ATTEMPTS: u8 = 16;
 
 /// A TCP listener and a UDP socket bound to the same address.
-#[derive(Debug)]
-pub(crate) struct Sockets {
-    pub(crate) listener: Box<dyn Listener>,
-    pub(crate) socket: Arc<dyn Datagrams>,
-    /// The bound address, with the assigned port if port 0 was requested.
-    pub(crate) addr: SocketAddr,
-}
+pub(crate) type Sockets = (Box<dyn Listener>, Arc<dyn Datagrams>);
 
 /// Listens at an address over TCP and UDP. Port 0 takes a port that is free for both.
 ///
@@ -46,11 +40,7 @@ fn try_bind(host: &dyn Host, addr: SocketAddr) -> Result<Sockets, GossipError> {
     let listener = host.listen(addr).map_err(fail("TCP", addr))?;
     let addr = listener.addr();
     let socket = host.datagrams(addr).map_err(fail("UDP", addr))?;
-    Ok(Sockets {
-        listener,
-        socket,
-        addr,
-    })
+    Ok((listener, socket))
 }
 
 #[cfg(test)]
@@ -92,9 +82,8 @@ mod tests {
 
     #[tokio::test]
     async fn both_sockets_have_one_port() {
-        let sockets = bind(&Real, any_port()).unwrap();
-        assert_eq!(sockets.listener.addr(), sockets.addr);
-        assert_eq!(sockets.socket.addr(), sockets.addr);
+        let (listener, socket) = bind(&Real, any_port()).unwrap();
+        assert_eq!(socket.addr(), listener.addr());
     }
 
     #[tokio::test]

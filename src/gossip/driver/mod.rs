@@ -76,7 +76,7 @@ pub(crate) struct Driver {
     host: Arc<dyn Host>,
     socket: Arc<dyn Datagrams>,
     pub(super) published: Published,
-    conflicts: watch::Sender<Arc<[SeenConflict]>>,
+    pub(super) conflicts: watch::Sender<Arc<[SeenConflict]>>,
     /// When this agent last rejoined after being declared down.
     pub(super) rejoined_at: watch::Sender<Option<Instant>>,
     /// See [`Effects::doubts_keys`].
@@ -153,11 +153,6 @@ impl Driver {
             self.trust.name(ip);
         }
         is_member
-    }
-
-    /// Subscribes to the list of recent conflicts.
-    pub(crate) fn watch_conflicts(&self) -> watch::Receiver<Arc<[SeenConflict]>> {
-        self.conflicts.subscribe()
     }
 
     fn apply_effects(&self, machine: &mut Machine, effects: Effects) {

@@ -452,12 +452,16 @@ impl Machine {
     }
 
     pub(crate) fn counters(&self) -> Counters {
+        let roster = self.table.list.roster();
         Counters {
+            members: roster.len(),
+            failed: roster.count(MemberStatus::Failed),
+            left: roster.count(MemberStatus::Left),
             health_score: self.detector.health_score(),
             is_torn: self.admission.was_ambiguous(),
             encrypted: self.encryption.keys().is_some(),
             queued: self.detector.swim.backlog(),
-            ..self.report.counters.with_members(&self.table.list)
+            ..self.report.counters
         }
     }
 }

@@ -124,8 +124,9 @@ impl Table {
         if let Some(own) = self.list.get(info.node_id) {
             self.list.insert(own.with(Arc::new(info)));
         }
-        for foreign in self.find(|entry| entry.info.cluster.zip(ours).is_some_and(|(a, b)| a != b))
-        {
+        let is_foreign = |it: &&Entry| it.info.cluster.zip(ours).is_some_and(|(a, b)| a != b);
+        let foreigners = self.list.iter().filter(is_foreign).map(Entry::identity);
+        for foreign in foreigners.collect::<Vec<_>>() {
             self.prune(foreign);
         }
         self.pending.spread.push(node_id);
@@ -437,10 +438,5 @@ impl Table {
     pub(crate) fn announce(&mut self, member: Identity, kind: IntentKind) {
         self.apply_intent(Intent::about(member, kind));
         self.pending.spread.push(member.node_id);
-    }
-
-    fn find(&self, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Identity> {
-        let wanted = self.list.iter().filter(|entry| is_wanted(entry));
-        wanted.map(Entry::identity).collect()
     }
 }
