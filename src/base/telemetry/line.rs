@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use serde_json::{Map, Value};
 
 use super::Level;
-use super::time::{Precision, write_time};
+use super::time::{Precision, format_time};
 
 /// The log output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -55,7 +55,7 @@ impl Line<'_> {
     }
 
     fn write_text(&self, out: &mut String) -> fmt::Result {
-        write_time(out, self.time, Precision::Millis)?;
+        out.push_str(&format_time(self.time, Precision::Millis));
         let level = match self.level {
             Level::Trace => "[TRACE]",
             Level::Debug => "[DEBUG]",
@@ -84,8 +84,6 @@ impl Line<'_> {
     }
 
     fn write_json(self, out: &mut String) -> fmt::Result {
-        let mut time = String::new();
-        write_time(&mut time, self.time, Precision::Micros)?;
         let mut object = Map::new();
         for (name, value) in self.fields {
             object.insert(name.to_owned(), value);
@@ -94,7 +92,7 @@ impl Line<'_> {
             ("@level", self.level.as_str().to_owned()),
             ("@message", self.message),
             ("@module", logger(self.target).into_owned()),
-            ("@timestamp", time),
+            ("@timestamp", format_time(self.time, Precision::Micros)),
         ];
         for (name, text) in standard {
             object.insert(name.to_owned(), Value::String(text));

@@ -1,6 +1,5 @@
 //! Formats timestamps as RFC 3339 in UTC.
 
-use std::fmt::{self, Write};
 use std::time::{Duration, SystemTime};
 
 use time::UtcDateTime;
@@ -15,12 +14,8 @@ pub(super) enum Precision {
     Micros,
 }
 
-/// Writes a time as RFC 3339 in UTC, limited to the years 1970 to 9999.
-pub(super) fn write_time(
-    out: &mut impl Write,
-    time: SystemTime,
-    precision: Precision,
-) -> fmt::Result {
+/// Formats a time as RFC 3339 in UTC, limited to the years 1970 to 9999.
+pub(super) fn format_time(time: SystemTime, precision: Precision) -> String {
     let since = time.duration_since(SystemTime::UNIX_EPOCH);
     let since = since.unwrap_or_default().try_into();
     let time = UtcDateTime::UNIX_EPOCH.saturating_add(since.unwrap_or(time::Duration::MAX));
@@ -32,21 +27,15 @@ pub(super) fn write_time(
             "[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:6]Z"
         ),
     };
-    out.write_str(&time.format(format).map_err(|_missing_part| fmt::Error)?)
+    // This cannot fail: a `UtcDateTime` has every part of these formats.
+    time.format(format).unwrap_or_default()
 }
 
 /// Formats a Unix time in milliseconds as an RFC 3339 timestamp in UTC, such as
 /// `1970-01-01T00:00:01.500Z`.
 pub fn rfc3339(since_ms: u64) -> String {
     let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(since_ms));
-    let mut out = String::new();
-    // Writing to a `String` cannot fail.
-    let _infallible = write_time(
-        &mut out,
-        time.unwrap_or(SystemTime::UNIX_EPOCH),
-        Precision::Millis,
-    );
-    out
+    format_time(time.unwrap_or(SystemTime::UNIX_EPOCH), Precision::Millis)
 }
 
 #[cfg(test)]
@@ -54,10 +43,8 @@ mod tests {
     use super::*;
 
     fn text(millis: u64, precision: Precision) -> String {
-        let mut out = String::new();
         let time = SystemTime::UNIX_EPOCH + Duration::from_millis(millis);
-        write_time(&mut out, time, precision).unwrap();
-        out
+        format_time(time, precision)
     }
 
     /// Expected values from `date -u -d @SECONDS`.
@@ -110,9 +97,8 @@ mod tests {
 
     #[test]
     fn clock_before_1970_does_not_panic() {
-        let mut out = String::new();
         let time = SystemTime::UNIX_EPOCH - Duration::from_secs(1);
-        write_time(&mut out, time, Precision::Millis).unwrap();
+        let out = format_time(time, Precision::Millis);
         assert_eq!(out, "1970-01-01T00:00:00.000Z");
     }
 }
