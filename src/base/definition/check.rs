@@ -156,37 +156,24 @@ impl Fields {
         let is_run = !self.args.is_empty() || targets.iter().any(|target| !target.is_empty());
         let has_interval = !self.interval.is_zero();
         let has_ttl = !self.ttl.is_zero();
-        let rows = [
-            (
-                has_interval && has_ttl,
-                "Interval and TTL cannot both be specified",
-            ),
-            (
-                is_run && !has_interval,
-                "Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks",
-            ),
-            (
-                is_run && self.is_alias(),
-                "Interval cannot be set for Alias checks",
-            ),
-            (
-                self.is_alias() && has_ttl,
-                "TTL must be not be set for Alias checks",
-            ),
-            (
-                !is_run && !self.is_alias() && !has_ttl,
-                "TTL must be > 0 for TTL checks",
-            ),
-            (self.output_max < 0, "MaxOutputMaxSize must be positive"),
-            (
-                self.limits.before_warning > self.limits.before_critical,
-                "FailuresBeforeWarning can't be higher than FailuresBeforeCritical",
-            ),
-        ];
-        match rows.iter().find(|(is_wrong, _)| *is_wrong) {
-            None => Ok(()),
-            Some((_, text)) => Err(text),
-        }
+        let wrong = if has_interval && has_ttl {
+            "Interval and TTL cannot both be specified"
+        } else if is_run && !has_interval {
+            "Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks"
+        } else if is_run && self.is_alias() {
+            "Interval cannot be set for Alias checks"
+        } else if self.is_alias() && has_ttl {
+            "TTL must be not be set for Alias checks"
+        } else if !is_run && !self.is_alias() && !has_ttl {
+            "TTL must be > 0 for TTL checks"
+        } else if self.output_max < 0 {
+            "MaxOutputMaxSize must be positive"
+        } else if self.limits.before_warning > self.limits.before_critical {
+            "FailuresBeforeWarning can't be higher than FailuresBeforeCritical"
+        } else {
+            return Ok(());
+        };
+        Err(wrong)
     }
 
     /// Builds the definition from validated fields, applying defaults and minimums.
