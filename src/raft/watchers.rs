@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use quorate_base::host::lock;
 use quorate_state::{Changes, Interest, Topic};
@@ -23,6 +23,7 @@ type Waiters = HashMap<u64, Arc<Notify>>;
 pub(super) struct Watchers {
     /// The number of watches. While it is zero, a write takes no lock.
     count: AtomicUsize,
+    /// Each update leaves the maps consistent, so a poisoned lock is safe to use.
     waiting: Mutex<Waiting>,
 }
 
@@ -64,11 +65,6 @@ impl Drop for Watch {
 }
 
 impl Watchers {
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        // Each update leaves the maps consistent, so a poisoned lock is safe to use.
-        lock(&self.waiting)
-    }
-
     /// Registers a watch for changes published after this call.
     pub(super) fn register(
         self: &Arc<Self>,
@@ -76,7 +72,7 @@ impl Watchers {
     ) -> Watch {
         let interests: Vec<_> = interests.into_iter().collect();
         let notify = Arc::new(Notify::new());
-        let mut waiting = self.lock();
+        let mut waiting = lock(&self.waiting);
         let id = waiting.next_id;
         waiting.next_id = id.wrapping_add(1);
         for interest in &interests {
@@ -93,7 +89,7 @@ impl Watchers {
     }
 
     fn unregister(&self, id: u64, interests: &[Interest]) {
-        let mut waiting = self.lock();
+        let mut waiting = lock(&self.waiting);
         for interest in interests {
             waiting.remove(id, interest);
         }
@@ -108,7 +104,7 @@ impl Watchers {
         if self.count.load(Ordering::Acquire) == 0 {
             return;
         }
-        let waiting = self.lock();
+        let waiting = lock(&self.waiting);
         for topic in &changes.topics {
             waiting.wake(topic);
         }
@@ -116,7 +112,7 @@ impl Watchers {
 
     /// Wakes all watches, after the whole state was replaced.
     pub(super) fn wake_all(&self) {
-        let waiting = self.lock();
+        let waiting = lock(&self.waiting);
         notify(waiting.by_topic.values().chain(waiting.by_prefix.values()));
     }
 }
@@ -239,7 +235,7 @@ mod tests {
             .clone()
             .map(|interest| watchers.register([interest]));
         drop((entered, watchers.register(waiting)));
-        let left = watchers.lock();
+        let left = lock(&watchers.waiting);
         assert!(left.by_topic.is_empty() && left.by_prefix.is_empty() && left.lengths.is_empty());
         assert_eq!(watchers.count.load(Ordering::Acquire), 0);
     }

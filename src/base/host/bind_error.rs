@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::{fs, io};
 
-use if_addrs::get_if_addrs;
-
 use super::sockets::tcp_listeners;
+use super::{Host as _, Real};
+use crate::types::join_with;
 
 /// Adds a hint to a bind error. If the port is in use, the hint names the process that uses it. If
 /// the address is not local, the hint lists this machine's addresses.
@@ -14,7 +14,7 @@ pub fn why_not_bound(addr: SocketAddr, error: io::Error) -> io::Error {
         io::ErrorKind::AddrInUse => holder(addr.port()),
         io::ErrorKind::AddrNotAvailable => Some(format!(
             "this machine has {}; an address that a NAT forwards here belongs in -advertise",
-            local_addresses()
+            join_with(Real.addresses().iter(), ", ")
         )),
         _ => None,
     };
@@ -22,12 +22,6 @@ pub fn why_not_bound(addr: SocketAddr, error: io::Error) -> io::Error {
         Some(more) => io::Error::new(error.kind(), format!("{error}: {more}")),
         None => error,
     }
-}
-
-fn local_addresses() -> String {
-    let interfaces = get_if_addrs().unwrap_or_default();
-    let addrs: Vec<String> = interfaces.iter().map(|one| one.ip().to_string()).collect();
-    addrs.join(", ")
 }
 
 /// Describes the process that listens on `port`. Returns `None` if the process cannot be found, for

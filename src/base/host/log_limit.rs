@@ -80,15 +80,9 @@ impl Refusal<'_> {
     /// Logs this event as a warning, unless `limiter` has recently allowed an event with the same
     /// `key`.
     pub fn log<K: PartialEq>(self, limiter: &mut LogLimiter<K>, key: K, now: Instant) {
-        let Self {
-            what,
-            node,
-            addr,
-            reason,
-            error,
-        } = self;
         if let Some(count) = limiter.allow(key, now) {
-            crate::log::warn!(target: "agent", node, %addr, reason, %error, count, "{what}");
+            crate::log::warn!(target: "agent", node = self.node, addr = %self.addr, reason = self.reason,
+                error = %self.error, count, "{}", self.what);
         }
     }
 }

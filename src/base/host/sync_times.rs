@@ -2,10 +2,12 @@
 //! disk that hangs never reports a duration.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use super::lock;
 
 /// How long a finished sync is remembered. This is longer than an election on a slow disk, and
 /// short enough that a disk that has recovered soon counts as fast again.
@@ -39,7 +41,7 @@ impl SyncTimes {
     /// The age of the oldest unfinished sync, or the duration of the longest sync that ended in the
     /// last five seconds, whichever is longer. Zero for an idle or in-memory log.
     pub fn slowest(&self) -> Duration {
-        let times = self.lock();
+        let times = lock(&self.0);
         let oldest = times.unfinished.values().next().map(Instant::elapsed);
         let recent = times.longest.iter().find(|(end, _)| end.elapsed() < WINDOW);
         oldest
@@ -49,7 +51,7 @@ impl SyncTimes {
 
     /// For how long syncs have been waiting without any of them finishing; `None` if none waits.
     pub fn stalled(&self) -> Option<Duration> {
-        let times = self.lock();
+        let times = lock(&self.0);
         let oldest = *times.unfinished.values().next()?;
         let since = times
             .longest
@@ -60,12 +62,12 @@ impl SyncTimes {
 
     /// The end and the duration of the last finished sync.
     pub fn last(&self) -> Option<(Instant, Duration)> {
-        self.lock().longest.back().copied()
+        lock(&self.0).longest.back().copied()
     }
 
     /// Starts to measure a sync.
     pub fn start(&self) -> Timer {
-        let mut times = self.lock();
+        let mut times = lock(&self.0);
         times.started += 1;
         let number = times.started;
         times.unfinished.insert(number, Instant::now());
@@ -74,15 +76,11 @@ impl SyncTimes {
             number,
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, Times> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for Timer {
     fn drop(&mut self) {
-        let mut times = self.times.lock();
+        let mut times = lock(&self.times.0);
         let Some(start) = times.unfinished.remove(&self.number) else {
             return;
         };
