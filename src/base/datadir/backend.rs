@@ -53,7 +53,7 @@ impl Backend {
             return Ok(());
         };
         let _timer = self.sync_times.start();
-        disk::write(dir, file, bytes)
+        disk::write(dir, file, bytes, true)
     }
 
     pub(super) fn remove(&self, file: &str) -> Result<(), DataDirError> {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 
 use super::DataDirError;
-use crate::host::{Location, OpenFile, Opening, is_disk_full};
+use crate::host::{Location, Opening, is_disk_full};
 use crate::log::warn;
 
 /// Maximum size of a file that this module reads or writes (1 MiB). The limit keeps a stray file
@@ -178,23 +178,13 @@ pub(super) fn read(path: &Location) -> Result<Option<Vec<u8>>, DataDirError> {
     Ok(Some(bytes))
 }
 
-/// Writes a file atomically and durably. Writes and syncs a temporary file, renames it into place,
-/// and then syncs the directory.
-pub(super) fn write(dir: &Location, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
-    replace(dir, file, bytes, |new| new.sync_all())?;
-    sync_dir(dir)
-}
-
-/// Like [`write()`], but without fsync.
-pub(super) fn write_unsynced(dir: &Location, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
-    replace(dir, file, bytes, |_| Ok(()))
-}
-
-fn replace(
+/// Writes a file atomically: writes a temporary file, and renames it into place. If `is_synced`,
+/// the write is also durable: the file is synced before the rename, and the directory after it.
+pub(super) fn write(
     dir: &Location,
     file: &str,
     bytes: &[u8],
-    sync: fn(&mut dyn OpenFile) -> io::Result<()>,
+    is_synced: bool,
 ) -> Result<(), DataDirError> {
     let path = dir.join(file);
     let temp_path = dir.join(format!("{file}.tmp"));
@@ -210,12 +200,14 @@ fn replace(
         });
     }
     new.write_all(bytes)
-        .and_then(|()| sync(&mut *new))
+        .and_then(|()| if is_synced { new.sync_all() } else { Ok(()) })
         .inspect_err(|_| temp_path.discard())
         .map_err(failed("write", temp_path.path()))?;
     temp_path
         .rename(&path)
-        .map_err(failed("replace", path.path()))
+        .map_err(failed("replace", path.path()))?;
+    drop(new);
+    if is_synced { sync_dir(dir) } else { Ok(()) }
 }
 
 /// Durably removes a file, if it exists.

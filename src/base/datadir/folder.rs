@@ -82,11 +82,7 @@ impl DataDir {
         // A new folder is synced even if the file is not.
         let _timer = (is_synced || !path.is_dir()).then(|| self.sync_times().start());
         disk::create(&path)?;
-        if is_synced {
-            disk::write(&path, name, bytes)
-        } else {
-            disk::write_unsynced(&path, name, bytes)
-        }
+        disk::write(&path, name, bytes, is_synced)
     }
 
     /// Removes a file from a subdirectory, if the file exists.
