@@ -349,9 +349,7 @@ impl Catalog {
     ) -> impl Iterator<Item = (&'a Key, &'a Key)> {
         let from = (Key::from(name), Key::from(""), Key::from(""));
         let rows = self.instances.range(from..);
-        rows.map(|((service, node, id), ())| (service, node, id))
-            .take_while(move |(service, _, _)| service.as_str() == name)
-            .map(|(_, node, id)| (node, id))
+        rows.map_while(move |((own, node, id), ())| (own.as_str() == name).then_some((node, id)))
     }
 
     /// Yields `(service name, node, service id)` for every service instance, in sorted order. All
@@ -371,9 +369,7 @@ impl Catalog {
         let service = Key::from(service_id);
         let from = (node.clone(), service.clone(), Key::from(""));
         let rows = self.checks_of.range(from..);
-        rows.map(|(at, ())| at)
-            .take_while(move |(at, of, _)| at == node && *of == service)
-            .map(|(_, _, id)| id)
+        rows.map_while(move |((at, of, id), ())| (at == node && *of == service).then_some(id))
     }
 
     fn check_ids(&self, node: &Key, service_id: &str) -> Vec<Key> {

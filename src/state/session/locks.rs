@@ -71,9 +71,7 @@ impl Locks {
     pub(crate) fn held_by(&self, session: SessionId) -> Vec<Key> {
         let from = (session, Key::from(""));
         let rows = self.held.range(from..);
-        rows.map(|(held, ())| held)
-            .take_while(|(holder, _)| *holder == session)
-            .map(|(_, key)| key.clone())
+        rows.map_while(|((holder, key), ())| (*holder == session).then(|| key.clone()))
             .collect()
     }
 }
