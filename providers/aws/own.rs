@@ -1,6 +1,7 @@
 //! Finds this program's own credentials and region, in the same way as a lookup does.
 
-use crate::{AwsCredentials, Io, Limits, Lookup, Query, ResolveError, Secret};
+use crate::common::provider::OwnedLookup;
+use crate::{AwsCredentials, Io, Query, ResolveError, Secret};
 
 use super::transport::Transport;
 use super::{NAME, account, default_region};
@@ -8,11 +9,7 @@ use super::{NAME, account, default_region};
 fn transport(io: &Io) -> Result<Transport, ResolveError> {
     // The only kind of query that needs no settings.
     let query = Query::parse("provider=auto").map_err(|it| ResolveError::query(NAME, it))?;
-    Ok(Transport::open(Lookup {
-        query: &query,
-        io,
-        limits: &Limits::default(),
-    }))
+    Ok(Transport::open(OwnedLookup::new(query, io).lookup()))
 }
 
 pub(crate) async fn region(io: &Io) -> Result<String, ResolveError> {

@@ -1,6 +1,6 @@
 //! Sends every AWS request of a lookup, whether the SDK or this crate built it.
 //!
-//! The transport owns a clone of the lookup's [`Io`], because the SDK requires a `'static` HTTP
+//! The transport owns a clone of the lookup's [`crate::Io`], because the SDK requires a `'static` HTTP
 //! client. API calls ([`Transport::calls`]) get this crate's usual retries and limits, so the SDK's
 //! retries are disabled. Requests of the SDK's credential chain ([`super::chain`]) are sent
 //! once, because the chain has its own delays and limits.
@@ -20,7 +20,8 @@ use aws_smithy_types::body::SdkBody;
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Url};
 
-use crate::{Io, Kind, Limits, Lookup, Query, Reply, ResolveError, Rest, Secret, xml_element};
+use crate::common::provider::OwnedLookup;
+use crate::{Kind, Lookup, Reply, ResolveError, Rest, Secret, xml_element};
 
 use super::NAME;
 use super::clock::Clock;
@@ -29,9 +30,7 @@ use super::failure::{REQUEST_ID_HEADER, judge};
 /// Sends the AWS requests of one lookup and enforces its deadline.
 #[derive(Debug, Clone)]
 pub(super) struct Transport {
-    query: Query,
-    io: Io,
-    limits: Limits,
+    inputs: OwnedLookup,
     /// The deadline for all requests through this transport, as a value of `Clock::elapsed`.
     until: Duration,
     /// Whether a request timed out while the AWS SDK searched for credentials.
@@ -45,9 +44,7 @@ pub(super) struct Transport {
 impl Transport {
     pub(super) fn open(lookup: Lookup<'_>) -> Self {
         Self {
-            query: lookup.query.clone(),
-            io: lookup.io.clone(),
-            limits: *lookup.limits,
+            inputs: lookup.into(),
             until: lookup.io.clock().elapsed() + lookup.limits.deadline,
             has_timed_out: Arc::default(),
             lacks_token: Arc::default(),
@@ -56,16 +53,12 @@ impl Transport {
     }
 
     pub(super) const fn lookup(&self) -> Lookup<'_> {
-        Lookup {
-            query: &self.query,
-            io: &self.io,
-            limits: &self.limits,
-        }
+        self.inputs.lookup()
     }
 
     /// The remaining time.
     pub(super) fn left(&self) -> Duration {
-        self.until.saturating_sub(self.io.clock().elapsed())
+        self.until.saturating_sub(self.inputs.io.clock().elapsed())
     }
 
     /// Records that a request timed out while the AWS SDK searched for credentials.
@@ -110,7 +103,7 @@ impl Transport {
 
     /// A copy whose deadline is at most `time` from now.
     pub(super) fn within(&self, time: Duration) -> Self {
-        let until = self.until.min(self.io.clock().elapsed() + time);
+        let until = self.until.min(self.inputs.io.clock().elapsed() + time);
         Self {
             until,
             ..self.clone()

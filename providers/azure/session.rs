@@ -12,9 +12,8 @@ use reqwest::Url;
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 
-use crate::{
-    Io, Kind, Limits, Lookup, Pages, Query, Reply, ResolveError, Rest, Secret, code, judge_status,
-};
+use crate::common::provider::OwnedLookup;
+use crate::{Kind, Lookup, Reply, ResolveError, Rest, Secret, code, judge_status};
 
 use super::keys::Cloud;
 use super::login;
@@ -22,9 +21,7 @@ use super::login;
 /// A client for one Azure cloud, valid until the lookup's deadline. Clones share the token.
 #[derive(Debug, Clone)]
 pub(super) struct Session {
-    query: Query,
-    io: Io,
-    limits: Limits,
+    inputs: OwnedLookup,
     cloud: Cloud,
     cache: Arc<TokenCache>,
     /// This client's deadline, which may be earlier than that of the whole lookup.
@@ -40,9 +37,7 @@ struct TokenCache {
 impl Session {
     pub(super) fn open(lookup: Lookup<'_>, cloud: Cloud) -> Self {
         Self {
-            query: lookup.query.clone(),
-            io: lookup.io.clone(),
-            limits: *lookup.limits,
+            inputs: lookup.into(),
             cloud,
             cache: Arc::default(),
             until: lookup.io.clock().elapsed() + lookup.limits.deadline,
@@ -61,41 +56,33 @@ impl Session {
     }
 
     fn left(&self) -> Duration {
-        self.until.saturating_sub(self.io.clock().elapsed())
+        self.until.saturating_sub(self.inputs.io.clock().elapsed())
     }
 
     fn within(&self, time: Duration) -> Self {
         Self {
-            until: self.io.clock().elapsed() + time,
+            until: self.inputs.io.clock().elapsed() + time,
             ..self.clone()
         }
     }
 
     /// Returns an unauthenticated REST client for Resource Manager.
     pub(super) async fn rest(&self) -> Result<Rest<'_>, ResolveError> {
-        let lookup = Lookup {
-            query: &self.query,
-            io: &self.io,
-            limits: &self.limits,
-        };
+        let lookup = self.inputs.lookup();
         let left = self.left();
         let rest = Rest::open(lookup, self.cloud.manager).await?;
         Ok(rest.within(left).with_judge(classify))
     }
 
-    /// See [`Io::searched`].
+    /// See [`crate::Io::searched`].
     pub(super) fn searched(&self, place: &str) {
-        self.io.searched(place);
+        self.inputs.io.searched(place);
     }
 
     /// Keeps the first remedy, in case the lookup finds too little.
     pub(super) fn advise(&self, remedy: &str) {
-        if let Some(notes) = self
-            .io
-            .notes
-            .as_ref()
-            .filter(|notes| notes.remedy().is_none())
-        {
+        let notes = self.inputs.io.notes();
+        if notes.remedy().is_none() {
             notes.set_remedy(remedy);
         }
     }
@@ -145,14 +132,17 @@ impl Session {
         circumstances: &str,
         time: Duration,
     ) -> Result<T, ResolveError> {
-        let (key, now) = (format!("{url} {circumstances}"), self.io.clock().elapsed());
+        let (key, now) = (
+            format!("{url} {circumstances}"),
+            self.inputs.io.clock().elapsed(),
+        );
         let rest = self.rest().await?;
-        if let Some(reply) = self.io.memory.get(&key, now) {
+        if let Some(reply) = self.inputs.io.memory.get(&key, now) {
             return rest.get(operation, "").parse(&reply);
         }
         let reply = self.get(operation, url).await?;
         let parsed = rest.get(operation, "").parse(&reply)?;
-        self.io.memory.keep(key, reply, now + time);
+        self.inputs.io.memory.keep(key, reply, now + time);
         Ok(parsed)
     }
 
@@ -181,13 +171,8 @@ impl Session {
         url: &Url,
         token: &Secret,
     ) -> Result<Reply, ResolveError> {
-        // Use `Pages` only to check that `url` has the API's origin. Disable its page limit,
-        // because the callers count pages themselves.
-        let mut unlimited = self.clone();
-        unlimited.limits.pages = usize::MAX;
-        let rest = unlimited.rest().await?.with_bearer(token);
-        let mut pages = Pages::new(&rest, operation);
-        pages.follow(url.as_str())?.send().await
+        let rest = self.rest().await?.with_bearer(token);
+        rest.link(operation, url.as_str())?.send().await
     }
 }
 

@@ -6,7 +6,8 @@
 use serde_json::Value;
 
 use super::instance::{instance_metadata, own_query};
-use crate::{Io, Kind, Limits, Lookup, ResolveError, Rest, Secret};
+use crate::common::provider::OwnedLookup;
+use crate::{Io, Kind, ResolveError, Rest, Secret};
 
 const OPERATION: &str = "load credentials";
 /// Where an ECS task gets its credentials.
@@ -96,12 +97,8 @@ pub(crate) async fn credentials(
 }
 
 async fn of_task(io: &Io, path: &str) -> Result<Vec<u8>, ResolveError> {
-    let lookup = Lookup {
-        query: &own_query()?,
-        io,
-        limits: &Limits::default(),
-    };
-    let rest = Rest::open(lookup, TASK_ENDPOINT).await?.direct();
+    let inputs = OwnedLookup::new(own_query()?, io);
+    let rest = Rest::open(inputs.lookup(), TASK_ENDPOINT).await?.direct();
     let call = rest.get(OPERATION, path.trim_start_matches('/'));
     Ok(call.accept(call.exchange().await?)?.body)
 }

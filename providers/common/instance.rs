@@ -1,7 +1,8 @@
 //! Lets a program ask which cloud it is in, and read the metadata service there.
 
 use crate::common::machine::{self, Cloud, Facts, recognise};
-use crate::{Io, Kind, Limits, Lookup, Query, ResolveError, Rest, Secret};
+use crate::common::provider::OwnedLookup;
+use crate::{Io, Kind, Query, ResolveError, Rest, Secret};
 
 /// Detects the cloud as `provider=auto` does, from local information only. Returns the word that
 /// its key `cloud` takes, such as `aws` or `k8s`.
@@ -20,15 +21,9 @@ pub async fn instance_metadata(io: &Io, cloud: &str, path: &str) -> Result<Secre
         ResolveError::new(kind, "auto", "ask the machine's metadata service").with("cause", cause)
     };
     let cloud = Cloud::from_name(cloud).ok_or_else(|| error(Kind::Query, "unknown cloud"))?;
-    let query = own_query()?;
-    let mut io = io.clone();
-    io.assumed_cloud = Some(cloud.word());
-    let lookup = Lookup {
-        query: &query,
-        io: &io,
-        limits: &Limits::default(),
-    };
-    let rest = Rest::open(lookup, &machine::metadata_url(&io, cloud)).await?;
+    let mut inputs = OwnedLookup::new(own_query()?, io);
+    inputs.io.assumed_cloud = Some(cloud.word());
+    let rest = Rest::open(inputs.lookup(), &machine::metadata_url(io, cloud)).await?;
     let service = machine::inside(&rest, cloud).await?;
     let service = service.ok_or_else(|| error(Kind::Query, "a variable disables the service"))?;
     let bytes = service.bytes(path).await?;

@@ -7,7 +7,8 @@ use tokio::time::timeout;
 
 use crate::common::cloud::{MachineAnswer, MachineId, Machines, Notice, Place};
 use crate::common::machine::{Facts, recognise};
-use crate::{Io, Kind, Limits, Lookup, PROVIDERS, Provider, Query, ResolveError, find, providers};
+use crate::common::provider::OwnedLookup;
+use crate::{Io, Kind, PROVIDERS, Provider, Query, ResolveError, find, providers};
 
 /// The time limit of each call.
 const DEADLINE: Duration = Duration::from_secs(15);
@@ -17,9 +18,7 @@ const DEADLINE: Duration = Duration::from_secs(15);
 #[derive(Debug)]
 pub struct OwnCloud {
     machines: Arc<dyn Machines>,
-    query: Query,
-    io: Io,
-    limits: Limits,
+    inputs: OwnedLookup,
 }
 
 impl OwnCloud {
@@ -78,20 +77,14 @@ impl OwnCloud {
         })?;
         let query = queries.iter().find(|query| query.provider() == name);
         let query = query.cloned().unwrap_or_else(|| Query::bare(provider));
-        Ok(Self {
-            machines,
-            query,
-            io: io.clone(),
-            limits: Limits {
-                deadline: DEADLINE,
-                ..Limits::default()
-            },
-        })
+        let mut inputs = OwnedLookup::new(query, io);
+        inputs.limits.deadline = DEADLINE;
+        Ok(Self { machines, inputs })
     }
 
     /// The name of its provider.
     pub const fn name(&self) -> &'static str {
-        self.query.provider()
+        self.inputs.query.provider()
     }
 
     /// The provider's side, for its limits and permissions.
@@ -104,7 +97,8 @@ impl OwnCloud {
     /// # Errors
     /// As there.
     pub async fn place(&self, place: &mut Place) -> Result<(), ResolveError> {
-        self.within(self.machines.place(self.lookup(), place)).await
+        let call = self.machines.place(self.inputs.lookup(), place);
+        self.within(call).await
     }
 
     /// See [`Machines::notices`].
@@ -116,8 +110,8 @@ impl OwnCloud {
         place: &Place,
         found: &mut Vec<Notice>,
     ) -> Result<(), ResolveError> {
-        self.within(self.machines.notices(self.lookup(), place, found))
-            .await
+        let call = self.machines.notices(self.inputs.lookup(), place, found);
+        self.within(call).await
     }
 
     /// See [`Machines::states`].
@@ -129,16 +123,8 @@ impl OwnCloud {
         own: &MachineId,
         machines: &[MachineId],
     ) -> Result<Vec<MachineAnswer>, ResolveError> {
-        self.within(self.machines.states(self.lookup(), own, machines))
-            .await
-    }
-
-    const fn lookup(&self) -> Lookup<'_> {
-        Lookup {
-            query: &self.query,
-            io: &self.io,
-            limits: &self.limits,
-        }
+        let call = self.machines.states(self.inputs.lookup(), own, machines);
+        self.within(call).await
     }
 
     /// Allows a second more than the requests have, because their own errors say more.
@@ -147,6 +133,8 @@ impl OwnCloud {
         call: impl Future<Output = Result<T, ResolveError>>,
     ) -> Result<T, ResolveError> {
         let done = timeout(DEADLINE + Duration::from_secs(1), call).await;
-        done.map_err(|_elapsed| self.lookup().error(Kind::Timeout, "ask about machines"))?
+        done.map_err(|_elapsed| {
+            ResolveError::new(Kind::Timeout, self.name(), "ask about machines")
+        })?
     }
 }

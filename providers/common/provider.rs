@@ -149,6 +149,42 @@ pub struct Lookup<'a> {
     pub limits: &'a Limits,
 }
 
+/// The inputs of a [`Lookup`], for a client that cannot borrow them.
+#[derive(Debug, Clone)]
+pub(crate) struct OwnedLookup {
+    pub(crate) query: Query,
+    pub(crate) io: Io,
+    pub(crate) limits: Limits,
+}
+
+impl OwnedLookup {
+    /// A lookup with the default limits.
+    pub(crate) fn new(query: Query, io: &Io) -> Self {
+        Self {
+            query,
+            io: io.clone(),
+            limits: Limits::default(),
+        }
+    }
+
+    pub(crate) const fn lookup(&self) -> Lookup<'_> {
+        Lookup {
+            query: &self.query,
+            io: &self.io,
+            limits: &self.limits,
+        }
+    }
+}
+
+impl From<Lookup<'_>> for OwnedLookup {
+    fn from(lookup: Lookup<'_>) -> Self {
+        Self {
+            limits: *lookup.limits,
+            ..Self::new(lookup.query.clone(), lookup.io)
+        }
+    }
+}
+
 /// Maximum size of a file that holds a secret. For comparison, a workload identity token takes 2
 /// KiB.
 const SECRET_BYTES_MAX: usize = 64 << 10;

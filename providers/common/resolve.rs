@@ -42,8 +42,8 @@ pub(crate) async fn run(
         Box::pin(explain_empty(lookup, left)).await;
         let mut instances = answer.seen.iter().map(|(instance, _)| instance);
         let other = instances.find_map(|instance| policy.other_kind(instance));
-        if let (Some(kind), Some(notes)) = (other, &io.notes) {
-            notes.set_remedy(&format!(
+        if let Some(kind) = other {
+            io.notes().set_remedy(&format!(
                 "Set `addr={}` in the join string, if the agents listen on those addresses.",
                 kind.as_str()
             ));

@@ -1,18 +1,15 @@
 //! What a program needs to reach a cloud's object storage as a lookup reaches that cloud's API.
 
 use crate::common::options;
+use crate::common::provider::OwnedLookup;
 use crate::{
-    AwsCredentials, AwsSource, Io, Kind, Limits, Lookup, PROVIDERS, Query, ResolveError, Route,
-    Secret, aws_credentials, tables,
+    AwsCredentials, AwsSource, Io, Kind, PROVIDERS, Query, ResolveError, Route, Secret,
+    aws_credentials, tables,
 };
 
 /// The credentials, proxies and root certificates for the object storage of one cloud.
 #[derive(Debug, Clone)]
-pub struct StorageAccess {
-    query: Query,
-    io: Io,
-    limits: Limits,
-}
+pub struct StorageAccess(OwnedLookup);
 
 impl StorageAccess {
     /// Takes the settings of the first of `queries` for `provider`, which is `aws`, `azure` or `gce`.
@@ -33,11 +30,7 @@ impl StorageAccess {
             None => bare(provider).or_else(|_| bare("auto")),
         };
         let query = query.map_err(|error| ResolveError::query("auto", error))?;
-        Ok(Self {
-            query,
-            io: io.clone(),
-            limits: Limits::default(),
-        })
+        Ok(Self(OwnedLookup::new(query, io)))
     }
 
     /// The proxies and root certificates.
@@ -45,7 +38,7 @@ impl StorageAccess {
     /// # Errors
     /// A file of certificates cannot be read.
     pub async fn route(&self) -> Result<Route, ResolveError> {
-        options::route(self.lookup()).await
+        options::route(self.0.lookup()).await
     }
 
     /// The credentials for S3. A key in the environment comes before that of the query, because it is
@@ -55,9 +48,9 @@ impl StorageAccess {
     /// # Errors
     /// There are no credentials.
     pub async fn aws_credentials(&self, region: &str) -> Result<AwsCredentials, ResolveError> {
-        let lookup = self.lookup();
-        if self.io.environment().value("AWS_ACCESS_KEY_ID").is_none()
-            && let Some(id) = self.query.value("access_key_id")
+        let lookup = self.0.lookup();
+        if lookup.io.environment().value("AWS_ACCESS_KEY_ID").is_none()
+            && let Some(id) = lookup.query.value("access_key_id")
             && let Some(secret_access_key) = lookup.secret("secret_access_key").await?
         {
             return Ok(AwsCredentials {
@@ -66,7 +59,7 @@ impl StorageAccess {
                 session_token: lookup.secret("session_token").await?,
             });
         }
-        aws_credentials(&self.io, AwsSource::Chain, region).await
+        aws_credentials(lookup.io, AwsSource::Chain, region).await
     }
 
     /// Fetches a token for Azure's or Google's storage.
@@ -74,8 +67,8 @@ impl StorageAccess {
     /// # Errors
     /// There are no credentials, they are refused, or this build lacks the provider.
     pub async fn token(&self) -> Result<Secret, ResolveError> {
-        let lookup = self.lookup();
-        match self.query.provider() {
+        let lookup = self.0.lookup();
+        match lookup.query.provider() {
             #[cfg(feature = "azure")]
             "azure" => Box::pin(crate::azure::storage_token(lookup)).await,
             #[cfg(feature = "gce")]
@@ -85,14 +78,6 @@ impl StorageAccess {
                 let error = error.with("cause", "this build has no such provider");
                 std::future::ready(Err(error)).await
             }
-        }
-    }
-
-    const fn lookup(&self) -> Lookup<'_> {
-        Lookup {
-            query: &self.query,
-            io: &self.io,
-            limits: &self.limits,
         }
     }
 }

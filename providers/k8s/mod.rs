@@ -101,8 +101,8 @@ async fn pods(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
             seen.push(instance.drop_because(format!("does not belong to the {name}")));
             return;
         }
-        if let (Some(why), Some(notes)) = (why, &lookup.io.notes) {
-            notes.add_starting(Starting {
+        if let Some(why) = why {
+            lookup.io.notes().add_starting(Starting {
                 instance: instance.clone(),
                 why: why.to_owned(),
                 command: Some(command),
@@ -141,14 +141,12 @@ async fn endpoints(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveErr
     };
     list.read(&rest, &mut seen.instances, add).await?;
     let is_terminating = |pod: &&Instance| pod.state.as_deref() == Some(slices::TERMINATING);
-    if let Some(notes) = &lookup.io.notes {
-        for instance in seen.instances.iter().filter(is_terminating) {
-            notes.add_starting(Starting {
-                instance: instance.clone(),
-                why: keys::STILL_RUNS.to_owned(),
-                command: None,
-            });
-        }
+    for instance in seen.instances.iter().filter(is_terminating) {
+        lookup.io.notes().add_starting(Starting {
+            instance: instance.clone(),
+            why: keys::STILL_RUNS.to_owned(),
+            command: None,
+        });
     }
     note_unready(lookup, seen);
     Ok(())
@@ -157,10 +155,8 @@ async fn endpoints(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveErr
 /// Servers become ready only after they have found each other.
 fn note_unready(lookup: Lookup<'_>, seen: &Seen) {
     let is_unready = |pod: &Instance| pod.dropped.as_deref() == Some(NOT_READY);
-    if let Some(notes) = &lookup.io.notes
-        && seen.instances.iter().any(is_unready)
-    {
-        notes.set_remedy("Add `include_not_ready=true` to the join string, which also finds pods that are not ready yet.");
+    if seen.instances.iter().any(is_unready) {
+        lookup.io.notes().set_remedy("Add `include_not_ready=true` to the join string, which also finds pods that are not ready yet.");
     }
 }
 

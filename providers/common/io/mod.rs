@@ -203,31 +203,23 @@ impl Io {
     /// (from the instance)`. If the lookup finds nothing, the user is told where it searched. Does
     /// nothing unless `with_notes` was called.
     pub fn searched(&self, place: &str) {
-        if let Some(notes) = &self.notes {
-            notes.add_place(place);
-        }
+        self.notes().add_place(place);
     }
 
     /// Logs a provider's decision for diagnostic output, such as `recognised AWS by sys_vendor`.
     /// The entry goes to the `Notes` passed to `with_notes`, if any. Never pass a secret.
     pub fn step(&self, step: &str) {
-        if let Some(notes) = &self.notes {
-            notes.add_step(step);
-        }
+        self.notes().add_step(step);
     }
 
     /// Records a likely mistake in the query, which the user is told if the lookup finds nothing.
     pub(crate) fn hint(&self, hint: &str) {
-        if let Some(notes) = &self.notes {
-            notes.add_hint(hint);
-        }
+        self.notes().add_hint(hint);
     }
 
-    /// Records that the API has throttled a call.
-    pub(crate) fn throttled(&self) {
-        if let Some(notes) = &self.notes {
-            notes.add_throttling();
-        }
+    /// The notes of [`Io::with_notes`], or else new ones that nobody reads.
+    pub(crate) fn notes(&self) -> Notes {
+        self.notes.clone().unwrap_or_default()
     }
 
     /// Returns a clone for one lookup, and the receiver of the records that the lookup skips.

@@ -63,7 +63,7 @@ pub(super) async fn with_retries(call: &Call<'_>) -> Result<Reply, ResolveError>
         };
         let is_throttled = error.kind() == Kind::Throttled;
         if is_throttled {
-            call.rest.lookup.io.throttled();
+            call.rest.lookup.io.notes().add_throttling();
         }
         let left = call.rest.until.saturating_sub(clock.elapsed());
         let pause = delay(&error, attempt, left, clock.chance());

@@ -52,14 +52,24 @@ impl<'r> Pages<'r> {
     /// Like [`Pages::turn`], and [`Kind::Answer`](crate::Kind::Answer) if the link leads to another
     /// server, which must not get the credentials.
     pub fn follow(&mut self, link: &str) -> Result<Call<'r>, ResolveError> {
-        let url = self.rest.base().join(link).ok();
-        let url = url.filter(|url| is_same_server(url, self.rest.base()));
-        let Some(url) = url else {
-            let what = "the link to the next page leads to another server";
-            return Err(self.rest.malformed(self.operation, what));
-        };
-        self.turn(url.as_str())?;
-        Ok(Call::new(self.rest, Method::GET, self.operation, url))
+        let call = self.rest.link(self.operation, link)?;
+        self.turn(call.url.as_str())?;
+        Ok(call)
+    }
+}
+
+impl Rest<'_> {
+    /// Starts a GET request to `link`, unless it leads to another server.
+    pub(crate) fn link(
+        &self,
+        operation: &'static str,
+        link: &str,
+    ) -> Result<Call<'_>, ResolveError> {
+        let url = self.base.join(link).ok();
+        let url = url.filter(|url| is_same_server(url, &self.base));
+        let what = "the link to the next page leads to another server";
+        let url = url.ok_or_else(|| self.malformed(operation, what))?;
+        Ok(Call::new(self, Method::GET, operation, url))
     }
 }
 
