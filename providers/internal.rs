@@ -22,8 +22,8 @@ pub use crate::exec::plugins;
 
 use crate::common::{aws_identity, grammar, names, redaction, registry};
 use crate::{
-    Answer, Cost, GrammarError, Io, Limits, Lookup, PROVIDERS, Provider, Query, ResolveError,
-    Secret, find, tables,
+    Answer, Cost, GrammarError, Io, Limits, Lookup, PROVIDERS, Provider, Query, ResolveError, find,
+    tables,
 };
 #[cfg(feature = "aws")]
 use crate::{Environment, aws};
@@ -140,13 +140,4 @@ pub async fn aws_credentials(
         return Box::pin(aws::own::credentials(io, region)).await;
     }
     Box::pin(aws_identity::credentials(io, source)).await
-}
-
-/// Fetches a token for the object storage of `provider`, which is `azure` or `gce`. It finds the
-/// credentials as a lookup without keys does.
-///
-/// # Errors
-/// There are no credentials, they are refused, or this build lacks the provider.
-pub async fn storage_token(io: &Io, provider: &str) -> Result<Secret, ResolveError> {
-    StorageAccess::new(io, provider, &[])?.token().await
 }

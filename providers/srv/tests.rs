@@ -174,8 +174,8 @@ async fn unresolved_target_is_gap() {
 async fn absent_service_and_server_failure_are_distinct_errors() {
     let empty = FakeDns::default();
     let text = FakeDns::default().with_records(
-        question(NAME, RecordKind::Txt),
-        vec![record(9, RecordData::Text("x".to_owned()))],
+        question(NAME, RecordKind::A),
+        vec![record(9, RecordData::Address([10, 0, 0, 1].into()))],
     );
     let broken = FakeDns::default().with_failure(question(NAME, RecordKind::Srv));
     let rows = [

@@ -53,7 +53,7 @@ impl Record {
     pub(crate) const fn ip(&self) -> Option<IpAddr> {
         match self.data {
             RecordData::Address(ip) => Some(ip),
-            _ => None,
+            RecordData::Srv { .. } => None,
         }
     }
 }

@@ -85,8 +85,6 @@ pub enum RecordKind {
     Aaaa,
     /// Services: names with ports.
     Srv,
-    /// Texts.
-    Txt,
 }
 
 /// A record in an answer.
@@ -115,8 +113,6 @@ pub enum RecordData {
         /// The host, without a dot at the end.
         target: String,
     },
-    /// A TXT record, with its segments concatenated. Bytes that are not UTF-8 are replaced.
-    Text(String),
 }
 
 /// A resolver of host names. Dropping a future ends its lookup.

@@ -174,12 +174,6 @@ fn data(data: &RData) -> Option<RecordData> {
             port: srv.port,
             target: srv.target.to_ascii().trim_end_matches('.').to_owned(),
         }),
-        RData::TXT(txt) => {
-            let bytes = txt.txt_data.concat();
-            Some(RecordData::Text(
-                String::from_utf8_lossy(&bytes).into_owned(),
-            ))
-        }
         _ => None,
     }
 }

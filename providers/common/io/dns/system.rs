@@ -110,6 +110,5 @@ const fn record_type(kind: RecordKind) -> RecordType {
         RecordKind::A => RecordType::A,
         RecordKind::Aaaa => RecordType::AAAA,
         RecordKind::Srv => RecordType::SRV,
-        RecordKind::Txt => RecordType::TXT,
     }
 }
