@@ -27,6 +27,9 @@ pub(crate) enum Cloud {
 
 /// Lists each cloud with its short name, as used in `cloud=`, and its display name. The cloud's
 /// provider, if any, has the same short name.
+///
+/// Clouds are detected in this order. The first match wins, so Kubernetes and ECS come before the
+/// clouds that host them. Likewise, specific vendors come before platforms such as `OpenStack`.
 const NAMES: [(Cloud, &str, &str); 19] = [
     (Cloud::Kubernetes, "k8s", "Kubernetes"),
     (Cloud::Ecs, "ecs", "Amazon ECS"),
@@ -50,11 +53,14 @@ const NAMES: [(Cloud, &str, &str); 19] = [
 ];
 
 impl Cloud {
+    /// Every cloud, in the order of detection.
+    pub(super) fn all() -> impl Iterator<Item = Self> {
+        NAMES.into_iter().map(|(cloud, ..)| cloud)
+    }
+
     /// Parses the value of `cloud=`.
     pub(crate) fn from_name(word: &str) -> Option<Self> {
-        let mut all = NAMES.into_iter();
-        all.find(|(_, known, _)| *known == word)
-            .map(|(cloud, ..)| cloud)
+        Self::all().find(|cloud| cloud.word() == word)
     }
 
     /// The value that names this cloud in `cloud=`.

@@ -30,7 +30,8 @@ use crate::{Io, Kind, Lookup, ResolveError, Rest};
 
 /// Whether this machine runs in `cloud`.
 pub(crate) async fn is_inside(io: &Io, cloud: Cloud) -> bool {
-    io.assumed_cloud == Some(cloud.word()) || signs::is_in(&Facts::read(io).await, cloud)
+    io.assumed_cloud == Some(cloud.word())
+        || signs::matching(&Facts::read(io).await, cloud).is_some()
 }
 
 /// Returns a client for the metadata service if this machine runs in `cloud`. Providers use the

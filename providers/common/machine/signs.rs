@@ -27,110 +27,89 @@ pub(crate) enum Sign {
     Word(&'static str, &'static str),
 }
 
-/// The rules that detect which cloud this machine runs in. The first match wins, so Kubernetes and
-/// ECS come before the clouds that host them. Likewise, specific vendors come before platforms such
-/// as `OpenStack`.
-pub(super) const SIGNS: &[(Cloud, Sign)] = &[
-    (Cloud::Kubernetes, Sign::Present("KUBERNETES_SERVICE_HOST")),
-    (Cloud::Ecs, Sign::Present("ECS_CONTAINER_METADATA_URI_V4")),
-    (Cloud::Aws, Sign::Is("bios_vendor", "Amazon EC2")),
-    (Cloud::Aws, Sign::Is("board_vendor", "Amazon EC2")),
-    (Cloud::Aws, Sign::Is("sys_vendor", "Amazon EC2")),
-    // Instance types based on Xen.
-    (Cloud::Aws, Sign::Begins("/sys/hypervisor/uuid", "ec2")),
-    // Such as `4.2.amazon`. In a container the file above may be hidden.
-    (Cloud::Aws, Sign::Has("product_version", ".amazon")),
-    // This asset tag encodes `MSFT AZURE VM` in decimal ASCII. Matching the vendor `Microsoft
-    // Corporation` instead would also match Hyper-V machines outside Azure.
-    (
-        Cloud::Azure,
-        Sign::Is("chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77"),
-    ),
-    (
-        Cloud::Google,
-        Sign::Is("product_name", "Google Compute Engine"),
-    ),
-    (Cloud::Google, Sign::Is("product_name", "Google")),
-    (
-        Cloud::Oracle,
-        Sign::Is("chassis_asset_tag", "OracleCloud.com"),
-    ),
-    (
-        Cloud::Alibaba,
-        Sign::Is("product_name", "Alibaba Cloud ECS"),
-    ),
-    (Cloud::Alibaba, Sign::Is("sys_vendor", "Alibaba Cloud")),
-    (Cloud::Tencent, Sign::Is("sys_vendor", "Tencent Cloud")),
-    (
-        Cloud::Ibm,
-        Sign::Begins("chassis_vendor", "IBM:Cloud Compute Server"),
-    ),
-    (Cloud::Ibm, Sign::Has("chassis_asset_tag", "ibmcloud")),
-    (Cloud::DigitalOcean, Sign::Is("sys_vendor", "DigitalOcean")),
-    // This matches only Hetzner's cloud servers. Its dedicated servers report the motherboard maker
-    // as `sys_vendor`.
-    (Cloud::Hetzner, Sign::Is("sys_vendor", "Hetzner")),
-    (Cloud::Linode, Sign::Is("sys_vendor", "Linode")),
-    (Cloud::Linode, Sign::Is("sys_vendor", "Akamai")),
-    (Cloud::Scaleway, Sign::Is("sys_vendor", "Scaleway")),
-    (Cloud::Scaleway, Sign::Word("/proc/cmdline", "scaleway")),
-    (Cloud::Scaleway, Sign::Present("/var/run/scaleway")),
-    (Cloud::Vultr, Sign::Is("sys_vendor", "Vultr")),
-    // Vultr's dedicated servers.
-    (Cloud::Vultr, Sign::Word("/proc/cmdline", "vultr")),
-    (Cloud::Vultr, Sign::Present("/etc/vultr")),
-    (Cloud::Exoscale, Sign::Begins("product_name", "Exoscale")),
-    (Cloud::UpCloud, Sign::Is("sys_vendor", "UpCloud")),
-    (Cloud::OpenStack, Sign::Is("product_name", "OpenStack Nova")),
-    (
-        Cloud::OpenStack,
-        Sign::Is("product_name", "OpenStack Compute"),
-    ),
-    (
-        Cloud::OpenStack,
-        Sign::Is("chassis_asset_tag", "OpenStack Nova"),
-    ),
-    (
-        Cloud::OpenStack,
-        Sign::Is("chassis_asset_tag", "OpenStack Compute"),
-    ),
-    (
-        Cloud::OpenStack,
-        Sign::Is("chassis_asset_tag", "HUAWEICLOUD"),
-    ),
-    (
-        Cloud::OpenStack,
-        Sign::Is("chassis_asset_tag", "OpenTelekomCloud"),
-    ),
-    (
-        Cloud::OpenStack,
-        Sign::Is("chassis_asset_tag", "SAP CCloud VM"),
-    ),
-    (
-        Cloud::OpenStack,
-        Sign::Is("chassis_asset_tag", "Samsung Cloud Platform"),
-    ),
-    (Cloud::VSphere, Sign::Begins("product_name", "VMware")),
-    (Cloud::VSphere, Sign::Begins("sys_vendor", "VMware")),
-    // Proxmox can be detected only with UEFI. With SeaBIOS the firmware reports just `QEMU`.
-    (
-        Cloud::Proxmox,
-        Sign::Is("bios_vendor", "Proxmox distribution of EDK II"),
-    ),
-];
-
-/// Returns the detected cloud and the rule that matched.
-pub(crate) fn recognise(facts: &Facts) -> Option<(Cloud, Sign)> {
-    let mut signs = SIGNS.iter().copied();
-    signs.find(|(_, sign)| sign.is_in(facts))
+/// The rules that detect that this machine runs in `cloud`.
+const fn signs(cloud: Cloud) -> &'static [Sign] {
+    match cloud {
+        Cloud::Kubernetes => &[Sign::Present("KUBERNETES_SERVICE_HOST")],
+        Cloud::Ecs => &[Sign::Present("ECS_CONTAINER_METADATA_URI_V4")],
+        Cloud::Aws => &[
+            Sign::Is("bios_vendor", "Amazon EC2"),
+            Sign::Is("board_vendor", "Amazon EC2"),
+            Sign::Is("sys_vendor", "Amazon EC2"),
+            // Instance types based on Xen.
+            Sign::Begins("/sys/hypervisor/uuid", "ec2"),
+            // Such as `4.2.amazon`. In a container the file above may be hidden.
+            Sign::Has("product_version", ".amazon"),
+        ],
+        // This asset tag encodes `MSFT AZURE VM` in decimal ASCII. Matching the vendor `Microsoft
+        // Corporation` instead would also match Hyper-V machines outside Azure.
+        Cloud::Azure => &[Sign::Is(
+            "chassis_asset_tag",
+            "7783-7084-3265-9085-8269-3286-77",
+        )],
+        Cloud::Google => &[
+            Sign::Is("product_name", "Google Compute Engine"),
+            Sign::Is("product_name", "Google"),
+        ],
+        Cloud::Oracle => &[Sign::Is("chassis_asset_tag", "OracleCloud.com")],
+        Cloud::Alibaba => &[
+            Sign::Is("product_name", "Alibaba Cloud ECS"),
+            Sign::Is("sys_vendor", "Alibaba Cloud"),
+        ],
+        Cloud::Tencent => &[Sign::Is("sys_vendor", "Tencent Cloud")],
+        Cloud::Ibm => &[
+            Sign::Begins("chassis_vendor", "IBM:Cloud Compute Server"),
+            Sign::Has("chassis_asset_tag", "ibmcloud"),
+        ],
+        Cloud::DigitalOcean => &[Sign::Is("sys_vendor", "DigitalOcean")],
+        // This matches only Hetzner's cloud servers. Its dedicated servers report the motherboard maker
+        // as `sys_vendor`.
+        Cloud::Hetzner => &[Sign::Is("sys_vendor", "Hetzner")],
+        Cloud::Linode => &[
+            Sign::Is("sys_vendor", "Linode"),
+            Sign::Is("sys_vendor", "Akamai"),
+        ],
+        Cloud::Scaleway => &[
+            Sign::Is("sys_vendor", "Scaleway"),
+            Sign::Word("/proc/cmdline", "scaleway"),
+            Sign::Present("/var/run/scaleway"),
+        ],
+        Cloud::Vultr => &[
+            Sign::Is("sys_vendor", "Vultr"),
+            // Vultr's dedicated servers.
+            Sign::Word("/proc/cmdline", "vultr"),
+            Sign::Present("/etc/vultr"),
+        ],
+        Cloud::Exoscale => &[Sign::Begins("product_name", "Exoscale")],
+        Cloud::UpCloud => &[Sign::Is("sys_vendor", "UpCloud")],
+        Cloud::OpenStack => &[
+            Sign::Is("product_name", "OpenStack Nova"),
+            Sign::Is("product_name", "OpenStack Compute"),
+            Sign::Is("chassis_asset_tag", "OpenStack Nova"),
+            Sign::Is("chassis_asset_tag", "OpenStack Compute"),
+            Sign::Is("chassis_asset_tag", "HUAWEICLOUD"),
+            Sign::Is("chassis_asset_tag", "OpenTelekomCloud"),
+            Sign::Is("chassis_asset_tag", "SAP CCloud VM"),
+            Sign::Is("chassis_asset_tag", "Samsung Cloud Platform"),
+        ],
+        Cloud::VSphere => &[
+            Sign::Begins("product_name", "VMware"),
+            Sign::Begins("sys_vendor", "VMware"),
+        ],
+        // Proxmox can be detected only with UEFI. With SeaBIOS the firmware reports just `QEMU`.
+        Cloud::Proxmox => &[Sign::Is("bios_vendor", "Proxmox distribution of EDK II")],
+    }
 }
 
-/// Returns `true` if any detection rule for `cloud` matches. Several clouds can match: a pod on an
+/// Returns the first of [`Cloud::all`] that is detected, and the rule that matched.
+pub(crate) fn recognise(facts: &Facts) -> Option<(Cloud, Sign)> {
+    Cloud::all().find_map(|cloud| Some((cloud, matching(facts, cloud)?)))
+}
+
+/// Returns the first detection rule for `cloud` that matches. Several clouds can match: a pod on an
 /// EC2 machine is in both Kubernetes and AWS.
-pub(super) fn is_in(facts: &Facts, cloud: Cloud) -> bool {
-    SIGNS
-        .iter()
-        .any(|(of, sign)| *of == cloud && sign.is_in(facts))
+pub(super) fn matching(facts: &Facts, cloud: Cloud) -> Option<Sign> {
+    signs(cloud).iter().copied().find(|sign| sign.is_in(facts))
 }
 
 impl Sign {

@@ -358,8 +358,8 @@ fn every_cloud_has_sample_and_unique_name() {
         assert_eq!(Cloud::from_name(cloud.word()), Some(*cloud));
         assert!(!cloud.title().is_empty());
     }
-    for (cloud, _sign) in super::signs::SIGNS {
-        let is_shown = MACHINES.iter().any(|(_, _, found)| found == &Some(*cloud));
+    for cloud in Cloud::all() {
+        let is_shown = MACHINES.iter().any(|(_, _, found)| found == &Some(cloud));
         assert!(is_shown, "{}", cloud.title());
     }
 }
