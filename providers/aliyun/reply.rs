@@ -108,19 +108,14 @@ pub(super) fn is_permitted(reply: &Reply) -> bool {
 
 impl Machine {
     /// Converts this machine to an [`Instance`]. Marks it as excluded if it is not running or lacks
-    /// the tag `key=value`. An empty `value` matches any value.
-    pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
+    /// the `wanted` tag. An empty value matches any value.
+    pub(super) fn instance(self, wanted: [&str; 2]) -> Instance {
         let tags = self.tags.and_then(|tags| tags.tag).into_iter().flatten();
         let tags = tags.map(|tag| (tag.tag_key, tag.tag_value.unwrap_or_default()));
-        let tags: std::collections::BTreeMap<String, String> = tags.collect();
-        let has_tag = tags
-            .get(key)
-            .is_some_and(|found| value.is_empty() || found == value);
-        let dropped = (!has_tag).then(|| "lacks the tag".to_owned());
         let mut addresses = Vec::new();
         if let Some(vpc) = self.vpc_attributes {
             let ids: Vec<String> = [vpc.id, vpc.v_switch_id].into_iter().flatten().collect();
-            let make = |ip| ids.iter().fold(Address::private(ip), Address::in_network);
+            let make = |ip| Address::private(ip).in_networks(&ids);
             addresses.extend(ips(vpc.private_ip_address).map(make));
         }
         addresses.extend(ips(self.inner_ip_address).map(Address::private));
@@ -133,11 +128,11 @@ impl Machine {
             id: Some(self.instance_id),
             zone: self.zone_id,
             name: self.instance_name,
-            tags,
+            tags: tags.collect(),
             addresses,
-            dropped,
             ..Instance::from_call(OPERATION)
         }
+        .kept_if_tagged(wanted)
         .kept_if_running(self.status, &STATES)
     }
 }

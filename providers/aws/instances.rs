@@ -98,8 +98,7 @@ fn addresses(
     let given = |text: Option<&'_ str>| text.filter(|text| !text.is_empty()).map(str::to_owned);
     let inside = [machine.vpc_id(), machine.subnet_id()];
     let within = |address: Address, networks: [Option<&str>; 2]| {
-        let names = networks.into_iter().flatten();
-        names.fold(address, Address::in_network)
+        address.in_networks(networks.into_iter().flatten())
     };
     let mut found = Vec::new();
     if let Some(text) = given(machine.private_ip_address()) {

@@ -206,8 +206,7 @@ fn add_addresses(
     let subnet = config.properties.subnet.as_ref();
     let names = subnet.map_or_default(|subnet| networks(&subnet.id));
     for address in addresses {
-        let address = names.iter().fold(address, Address::in_network);
-        let address = if is_spare { address.spare() } else { address };
+        let address = address.in_networks(&names).spare_if(is_spare);
         instance.addresses.push(address);
     }
     Ok(())

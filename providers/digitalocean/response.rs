@@ -108,7 +108,6 @@ impl Network {
         if self.kind.as_deref() != Some("private") {
             return Some(Address::public(ip));
         }
-        let address = Address::private(ip);
-        Some(vpc.into_iter().fold(address, Address::in_network))
+        Some(Address::private(ip).in_networks(vpc))
     }
 }

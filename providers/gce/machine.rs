@@ -122,8 +122,7 @@ fn add_addresses(nic: &Nic, is_spare: bool, instance: &mut Instance) -> Result<(
                 address = address.in_network(name).in_network(network.as_str());
             }
         }
-        let address = if is_spare { address.spare() } else { address };
-        instance.addresses.push(address);
+        instance.addresses.push(address.spare_if(is_spare));
         Ok(())
     };
     for text in internal.into_iter().flatten() {

@@ -155,6 +155,6 @@ impl PrivateNet {
         if let Some(network) = named.filter(|network| network.id == self.network) {
             address = address.in_network(&network.name);
         }
-        Some(if is_second { address.spare() } else { address })
+        Some(address.spare_if(is_second))
     }
 }

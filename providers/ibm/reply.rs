@@ -113,20 +113,12 @@ impl Machine {
             .flatten();
         let mut addresses: Vec<Address> = Vec::new();
         for interface in primary.into_iter().chain(others) {
-            let networks = self
-                .vpc
-                .iter()
-                .chain(&interface.subnet)
-                .map(|network| &network.id);
-            let address = Address::private(interface.primary_ip.address);
+            let is_primary = addresses.is_empty();
             // Every interface is in the same VPC, so its id selects only the primary one.
-            let address = if addresses.is_empty() {
-                networks.fold(address, Address::in_network)
-            } else {
-                networks
-                    .skip(self.vpc.iter().len())
-                    .fold(address.spare(), Address::in_network)
-            };
+            let vpc = self.vpc.iter().filter(|_| is_primary);
+            let networks = vpc.chain(&interface.subnet).map(|network| &network.id);
+            let address = Address::private(interface.primary_ip.address);
+            let address = address.in_networks(networks).spare_if(!is_primary);
             if !addresses.iter().any(|known| known.host == address.host) {
                 addresses.push(address);
             }

@@ -222,11 +222,8 @@ impl Status {
                 ips.push(ip);
             }
         }
-        let address = |(index, ip)| {
-            let address = Address::private(ip);
-            let is_spare = index > 0 && !wanted.all_families;
-            if is_spare { address.spare() } else { address }
-        };
+        let address =
+            |(index, ip)| Address::private(ip).spare_if(index > 0 && !wanted.all_families);
         ips.into_iter().enumerate().map(address).collect()
     }
 }

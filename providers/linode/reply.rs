@@ -117,11 +117,8 @@ pub(super) fn add_vpc(query: &Query, linode: &mut Instance, addresses: &[VpcAddr
         else {
             continue;
         };
-        let mut address = Address::private(ip);
-        for network in [found.vpc_id, found.subnet_id].into_iter().flatten() {
-            address = address.in_network(network.to_string());
-        }
-        let address = if has_other { address.spare() } else { address };
-        linode.addresses.push(address);
+        let networks = [found.vpc_id, found.subnet_id].into_iter().flatten();
+        let address = Address::private(ip).in_networks(networks.map(|id| id.to_string()));
+        linode.addresses.push(address.spare_if(has_other));
     }
 }

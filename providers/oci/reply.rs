@@ -66,7 +66,7 @@ pub(super) fn classify(reply: &Reply) -> Option<Kind> {
 impl Machine {
     /// Converts to an [`Instance`] without addresses, marked as excluded if it is not running or
     /// lacks the tag. An empty tag value matches any value.
-    pub(super) fn instance(self, [key, value]: [&str; 2]) -> Instance {
+    pub(super) fn instance(self, wanted: [&str; 2]) -> Instance {
         let mut tags = self.freeform_tags.unwrap_or_default();
         for (space, pairs) in self.defined_tags.into_iter().flatten() {
             for (name, found) in pairs {
@@ -76,18 +76,14 @@ impl Machine {
                 tags.insert(format!("{space}.{name}"), text);
             }
         }
-        let has_tag = tags
-            .get(key)
-            .is_some_and(|found| value.is_empty() || found == value);
-        let dropped = (!has_tag).then(|| "lacks the tag".to_owned());
         Instance {
             id: Some(self.id),
             zone: self.availability_domain,
             name: self.display_name,
             tags,
-            dropped,
             ..Instance::from_call(INSTANCES)
         }
+        .kept_if_tagged(wanted)
         .kept_if_running(self.lifecycle_state, &STATES)
     }
 }
@@ -109,13 +105,7 @@ impl Vnic {
         let v6 = self.ipv6_addresses.into_iter().flatten().map(Address::of);
         let is_spare = self.is_primary == Some(false);
         let subnet = self.subnet_id;
-        private
-            .into_iter()
-            .chain(public)
-            .chain(v6)
-            .map(move |address| {
-                let address = subnet.iter().fold(address, Address::in_network);
-                if is_spare { address.spare() } else { address }
-            })
+        let all = private.into_iter().chain(public).chain(v6);
+        all.map(move |address| address.in_networks(subnet.as_deref()).spare_if(is_spare))
     }
 }

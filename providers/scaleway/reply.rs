@@ -92,9 +92,8 @@ impl Server {
         for (index, nic) in self.private_nics.into_iter().flatten().enumerate() {
             let own = addresses.iter().filter(|ip| ip.belongs_to(&nic.id));
             for ip in own.filter_map(Ip::ip) {
-                let networks = nic.private_network_id.iter();
-                let address = networks.fold(Address::private(ip), Address::in_network);
-                found.push(if index > 0 { address.spare() } else { address });
+                let address = Address::private(ip).in_networks(nic.private_network_id.as_deref());
+                found.push(address.spare_if(index > 0));
             }
         }
         let public = self.public_ips.into_iter().flatten();

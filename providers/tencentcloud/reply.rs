@@ -108,10 +108,7 @@ impl Machine {
         let networks = network.map(|network| [network.vpc_id, network.subnet_id]);
         let networks: Vec<String> = networks.into_iter().flatten().flatten().collect();
         let private = self.private_ip_addresses.into_iter().flatten();
-        let private = private.map(|ip| {
-            let address = Address::private(ip);
-            networks.iter().fold(address, Address::in_network)
-        });
+        let private = private.map(|ip| Address::private(ip).in_networks(&networks));
         let public = self
             .public_ip_addresses
             .into_iter()

@@ -205,10 +205,9 @@ fn addresses(task: &Task, settings: &Settings) -> Result<Vec<Address>, ResolveEr
         };
         let owner = task.attachments.iter().find(|one| one.id == attachment);
         let subnet = owner.and_then(|owner| owner.detail("subnetId"));
-        let address = subnet.into_iter().fold(address, Address::in_network);
         let is_first = *first.get_or_insert(attachment) == attachment;
         if !found.iter().any(|known| known.host == address.host) {
-            found.push(if is_first { address } else { address.spare() });
+            found.push(address.in_networks(subnet).spare_if(!is_first));
         }
     }
     Ok(found)

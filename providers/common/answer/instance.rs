@@ -83,6 +83,14 @@ impl Instance {
         self
     }
 
+    /// Drops the instance unless it has the tag `key=value`. An empty `value` matches any value.
+    pub(crate) fn kept_if_tagged(self, [key, value]: [&str; 2]) -> Self {
+        match self.tags.get(key) {
+            Some(found) if value.is_empty() || found == value => self,
+            _ => self.drop_because("lacks the tag"),
+        }
+    }
+
     /// The instance's name in messages: the id, or else the name, or else the first address.
     pub fn label(&self) -> String {
         let first = self
@@ -164,6 +172,17 @@ impl Address {
     #[must_use]
     pub fn in_network(mut self, network: impl Into<String>) -> Self {
         self.networks.push(network.into());
+        self
+    }
+
+    /// Like [`Address::in_network`], for any number of names and ids.
+    pub(crate) fn in_networks(self, networks: impl IntoIterator<Item: Into<String>>) -> Self {
+        networks.into_iter().fold(self, Self::in_network)
+    }
+
+    /// Like [`Address::spare`], if `is_spare`.
+    pub(crate) const fn spare_if(mut self, is_spare: bool) -> Self {
+        self.is_spare |= is_spare;
         self
     }
 
