@@ -67,18 +67,18 @@ impl Settings {
         }
     }
 
-    /// The settings that read single instances or tasks of one region, with the query's role.
+    /// The settings that reach `service` in `region` with the query's role, and select no machine.
     pub(super) fn of_machines(
         query: &Query,
         service: Service,
-        region: &str,
+        region: Option<&str>,
     ) -> Result<Self, QueryError> {
         // The query's endpoint is that of the query's service.
         let is_same = self::service(query)? == service;
         let endpoint = query.value("endpoint").filter(|_| is_same);
         Ok(Self {
             service,
-            regions: regions(query, Some(region), endpoint.is_none())?,
+            regions: regions(query, region, endpoint.is_none())?,
             endpoint: endpoint.map(|url| url.trim_end_matches('/').to_owned()),
             tags: BTreeMap::new(),
             cluster: None,
@@ -97,22 +97,15 @@ impl Settings {
         let service = service(query)?;
         check_pair(query)?;
         let text = |key| query.value(key).map(str::to_owned);
-        let endpoint = query.value("endpoint");
-        let tags = tags(query)?;
         Ok(Self {
-            service,
-            regions: regions(query, query.value("region"), endpoint.is_none())?,
-            endpoint: endpoint.map(|url| url.trim_end_matches('/').to_owned()),
-            tags,
+            tags: tags(query)?,
             cluster: text("ecs_cluster"),
             family: text("ecs_family"),
             ecs_service: text("ecs_service"),
             instance_id: text("instance_id"),
-            ids: Vec::new(),
-            states: &["running"],
-            role: role(query)?,
             is_every_v6_public: query.value("addr").is_none()
                 && query.value("addr_type") == Some("public_v6"),
+            ..Self::of_machines(query, service, query.value("region"))?
         })
     }
 }

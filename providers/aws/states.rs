@@ -69,7 +69,7 @@ fn settings(
     own: &MachineId,
 ) -> Result<Settings, ResolveError> {
     let (_, region) = own.scope.split_once('/').unwrap_or_default();
-    Settings::of_machines(lookup.query, service, region)
+    Settings::of_machines(lookup.query, service, Some(region))
         .map_err(|error| ResolveError::query(NAME, error))
 }
 

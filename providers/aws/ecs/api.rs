@@ -43,7 +43,7 @@ struct Page {
 /// An ECS client for one region.
 #[derive(Debug, Clone)]
 pub(super) struct Api<'a> {
-    search: RegionSearch<'a>,
+    pub(super) search: RegionSearch<'a>,
     url: Url,
 }
 

@@ -13,7 +13,6 @@ use serde_json::json;
 use crate::{Instance, Kind, ResolveError, Seen};
 
 use super::search::RegionSearch;
-use super::settings::Settings;
 use api::Api;
 pub(super) use tasks::OPERATION as DESCRIBE;
 
@@ -25,11 +24,10 @@ const TASKS: &str = "ListTasks";
 
 /// Adds the tasks of one region.
 pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let settings = search.settings;
     let region = search.region;
     let api = Api::open(&search).await?;
-    if let Some(name) = &settings.cluster {
-        return cluster(&api, name, settings, seen).await;
+    if let Some(name) = &search.settings.cluster {
+        return cluster(&api, name, seen).await;
     }
     let names = api.all(CLUSTERS, json!({})).await?;
     let mut left = u32::try_from(names.len()).unwrap_or(u32::MAX);
@@ -37,7 +35,7 @@ pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<()
         let share = api.share(left);
         left = left.saturating_sub(1);
         let known = (seen.instances.len(), seen.gaps.len());
-        let Err(error) = cluster(&share, name, settings, seen).await else {
+        let Err(error) = cluster(&share, name, seen).await else {
             continue;
         };
         if error.kind() == Kind::Credentials {
@@ -58,12 +56,8 @@ pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<()
 }
 
 /// Adds the tasks of one cluster.
-async fn cluster(
-    api: &Api<'_>,
-    name: &str,
-    settings: &Settings,
-    seen: &mut Seen,
-) -> Result<(), ResolveError> {
+async fn cluster(api: &Api<'_>, name: &str, seen: &mut Seen) -> Result<(), ResolveError> {
+    let settings = api.search.settings;
     let mut wanted = json!({"cluster": name, "desiredStatus": tasks::RUNNING});
     for (field, value) in [
         ("family", &settings.family),
@@ -75,7 +69,7 @@ async fn cluster(
     }
     let arns = api.all(TASKS, wanted).await?;
     let arns: Vec<&str> = arns.iter().map(String::as_str).collect();
-    add_tasks(api, name, &arns, settings, seen).await
+    add_tasks(api, name, &arns, seen).await
 }
 
 /// Returns those of these tasks that the cluster has, in any state.
@@ -85,14 +79,7 @@ pub(super) async fn describe(
     arns: &[&str],
 ) -> Result<Vec<Instance>, ResolveError> {
     let mut seen = Seen::default();
-    add_tasks(
-        &Api::open(search).await?,
-        cluster,
-        arns,
-        search.settings,
-        &mut seen,
-    )
-    .await?;
+    add_tasks(&Api::open(search).await?, cluster, arns, &mut seen).await?;
     seen.gaps
         .pop()
         .map_or(Ok(seen.instances), |gap| Err(gap.error))
@@ -102,13 +89,12 @@ async fn add_tasks(
     api: &Api<'_>,
     name: &str,
     arns: &[&str],
-    settings: &Settings,
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
     for batch in arns.chunks(BATCH) {
         let input = json!({"cluster": name, "tasks": batch, "include": ["TAGS"]});
         let described = api.request(tasks::OPERATION, &input).await?;
-        tasks::add(described, settings, seen);
+        tasks::add(described, api.search.settings, seen);
     }
     Ok(())
 }
