@@ -5,12 +5,13 @@
 //! and its regional equivalent, accessed in 2026. The list of group members has no addresses, so
 //! addresses are read from the list of instances.
 
+use reqwest::Method;
 use serde::Deserialize;
 
-use crate::{Kind, Pages, ResolveError, Seen, escape};
+use crate::{Kind, ResolveError, Seen, escape};
 
 use super::keys::{Settings, quoted};
-use super::lists::{self, List, PAGE_SIZE};
+use super::lists::{self, List};
 use super::machine::Members;
 use super::session::Session;
 
@@ -94,8 +95,7 @@ async fn add(
     group: &str,
     members: &mut Members,
 ) -> Result<(), ResolveError> {
-    let rest = session.rest();
-    let invalid = |what: &str| rest.malformed(LIST, what);
+    let invalid = |what: &str| session.rest().malformed(LIST, what);
     let place = match scope.split_once('/') {
         Some((kind @ ("zones" | "regions"), name)) => format!("{kind}/{}", escape(name)),
         _ => return Err(invalid("a group that is in no zone or region")),
@@ -103,17 +103,8 @@ async fn add(
     let group = escape(group);
     let path = format!("{place}/instanceGroupManagers/{group}/listManagedInstances");
     let path = session.path(&path);
-    let mut pages = Pages::new(rest, LIST);
-    let mut token: Option<String> = None;
-    loop {
-        let page: Page = session
-            .request(|rest| {
-                rest.post(LIST, &path)
-                    .query("maxResults", PAGE_SIZE)
-                    .query("fields", "managedInstances/instance,nextPageToken")
-                    .optional_query("pageToken", token.as_ref())
-            })
-            .await?;
+    let query = [("fields", "managedInstances/instance,nextPageToken")];
+    let add = |page: Page| {
         let created = page.managed_instances.into_iter();
         for managed in created.filter(|managed| !managed.instance.is_empty()) {
             let member = managed
@@ -121,8 +112,7 @@ async fn add(
                 .ok_or_else(|| invalid("an instance without a zone"))?;
             members.insert(member);
         }
-        token = page.next_page_token.filter(|next| !next.is_empty());
-        let Some(next) = &token else { return Ok(()) };
-        pages.turn(next)?;
-    }
+        Ok(page.next_page_token)
+    };
+    lists::pages(session, Method::POST, LIST, &path, &query, add).await
 }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use reqwest::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -16,7 +17,7 @@ use super::machine::Machine;
 use super::session::Session;
 
 /// The highest `maxResults` that the API accepts.
-pub(super) const PAGE_SIZE: &str = "500";
+const PAGE_SIZE: &str = "500";
 
 /// Parameters of an aggregated list request, which covers all zones and regions.
 #[derive(Debug, Clone, Copy)]
@@ -85,6 +86,7 @@ impl Warning {
 /// token.
 pub(super) async fn pages<P: DeserializeOwned>(
     session: &Session<'_>,
+    method: Method,
     operation: &'static str,
     path: &str,
     query: &[(&str, &str)],
@@ -95,7 +97,8 @@ pub(super) async fn pages<P: DeserializeOwned>(
     loop {
         let page: P = session
             .request(|rest| {
-                let call = rest.get(operation, path).query("maxResults", PAGE_SIZE);
+                let call = rest.call(method.clone(), operation, path);
+                let call = call.query("maxResults", PAGE_SIZE);
                 let all = query.iter().copied().chain([("pageToken", token.as_str())]);
                 let given = all.filter(|(_, value)| !value.is_empty());
                 given.fold(call, |call, (name, value)| call.query(name, value))
@@ -129,7 +132,7 @@ pub(super) async fn read(
         ("filter", list.filter.unwrap_or_default()),
     ];
     let error = |kind| session.rest().error(kind, list.operation);
-    pages(session, list.operation, &path, &query, |page: Page| {
+    let add = |page: Page| {
         if page.kind != list.kind {
             return Err(error(Kind::Answer).with("reply", "a list with an unexpected `kind`"));
         }
@@ -138,8 +141,8 @@ pub(super) async fn read(
             each(&name, scope, seen)?;
         }
         Ok(page.next_page_token)
-    })
-    .await
+    };
+    pages(session, Method::GET, list.operation, &path, &query, add).await
 }
 
 /// Marks the result as incomplete for each zone or region that `page` reports as unreadable.

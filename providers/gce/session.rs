@@ -1,7 +1,6 @@
 //! The authenticated Compute Engine client for one lookup. It renews a rejected token once.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
@@ -22,8 +21,6 @@ pub(super) struct Session<'a> {
     source: Arc<Source>,
     token: Arc<Mutex<Token>>,
     project: String,
-    /// The lookup's deadline, as elapsed time on the clock of its [`crate::Io`].
-    until: Duration,
 }
 
 #[derive(Debug)]
@@ -35,7 +32,6 @@ struct Token {
 impl<'a> Session<'a> {
     /// Finds credentials, the project and a token.
     pub(super) async fn open(lookup: Lookup<'a>) -> Result<Self, ResolveError> {
-        let until = lookup.io.clock().elapsed() + lookup.limits.deadline;
         let rest = Rest::open(lookup, ENDPOINT).await?.with_judge(judge);
         let source = Source::find(lookup).await?;
         let project = project::find(&rest, &source).await?;
@@ -48,7 +44,6 @@ impl<'a> Session<'a> {
             source: Arc::new(source),
             token: Arc::new(Mutex::new(token)),
             project,
-            until,
         })
     }
 
@@ -60,8 +55,7 @@ impl<'a> Session<'a> {
     /// Returns a clone with a shorter timeout. For example, `tenths(9)` allows 90% of the remaining
     /// time.
     pub(super) fn tenths(&self, tenths: u32) -> Self {
-        let now = self.rest.lookup().io.clock().elapsed();
-        let time = self.until.saturating_sub(now) / 10 * tenths;
+        let time = self.rest.left() / 10 * tenths;
         Self {
             rest: self.rest.clone().within(time),
             ..self.clone()

@@ -5,6 +5,7 @@
 //! <https://cloud.google.com/compute/docs/reference/rest/v1/instances/list>, accessed in 2026.
 
 use futures_util::{StreamExt as _, stream};
+use reqwest::Method;
 use serde::Deserialize;
 
 use crate::common::keys::distance;
@@ -60,11 +61,11 @@ pub(super) async fn wanted(
     let path = session.path("zones");
     let query = [("fields", "items/name,nextPageToken")];
     let mut names: Vec<String> = Vec::new();
-    lists::pages(session, ZONES, &path, &query, |page: Zones| {
+    let add = |page: Zones| {
         names.extend(page.items.into_iter().map(|zone| zone.name));
         Ok(page.next_page_token)
-    })
-    .await?;
+    };
+    lists::pages(session, Method::GET, ZONES, &path, &query, add).await?;
     let some: Vec<String> = names
         .iter()
         .filter(|name| settings.includes_zone(name))
@@ -133,7 +134,7 @@ async fn one(
         ("filter", settings.filter.as_deref().unwrap_or_default()),
     ];
     let error = |kind| session.rest().error(kind, INSTANCES);
-    lists::pages(session, INSTANCES, &path, &query, |page: Page| {
+    let add = |page: Page| {
         if page.kind != "compute#instanceList" {
             return Err(error(Kind::Answer).with("reply", "a list with an unexpected `kind`"));
         }
@@ -144,6 +145,6 @@ async fn one(
             seen.add(instance(INSTANCES, machine, zone, settings, members)?);
         }
         Ok(page.next_page_token)
-    })
-    .await
+    };
+    lists::pages(session, Method::GET, INSTANCES, &path, &query, add).await
 }

@@ -65,7 +65,7 @@ pub(super) async fn with_retries(call: &Call<'_>) -> Result<Reply, ResolveError>
         if is_throttled {
             call.rest.lookup.io.notes().add_throttling();
         }
-        let left = call.rest.until.saturating_sub(clock.elapsed());
+        let left = call.rest.left();
         let pause = delay(&error, attempt, left, clock.chance());
         let is_too_late = left.saturating_sub(pause) < RETRY_ROOM;
         let is_left_to_caller = is_throttled && (call.rest.lookup.io.is_paced || is_too_late);
@@ -102,9 +102,8 @@ pub(crate) fn doubled(first: Duration, attempt: u32) -> Duration {
 
 /// Sends the call once. A response that reports a permanent error is returned as it is.
 async fn once(call: &Call<'_>) -> Result<Reply, Failure> {
-    let lookup = call.rest.lookup;
-    let left = call.rest.until.saturating_sub(lookup.io.clock().elapsed());
-    let time = left.min(lookup.limits.deadline / ATTEMPT_TIMEOUT_DIVISOR);
+    let longest = call.rest.lookup.limits.deadline / ATTEMPT_TIMEOUT_DIVISOR;
+    let time = call.rest.left().min(longest);
     let outcome = tokio::time::timeout(time, follow_redirects(call)).await;
     let reply = outcome.map_err(|_elapsed| {
         let error = call.rest.error(Kind::Timeout, call.operation);

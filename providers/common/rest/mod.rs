@@ -168,6 +168,11 @@ impl<'a> Rest<'a> {
         self
     }
 
+    /// The time until this client's deadline.
+    pub(crate) fn left(&self) -> Duration {
+        self.until.saturating_sub(self.lookup.io.clock().elapsed())
+    }
+
     /// Sets the function that classifies responses, for vendors with their own error codes.
     #[must_use]
     pub const fn with_judge(mut self, judge: Judge) -> Self {
