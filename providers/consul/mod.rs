@@ -16,9 +16,11 @@ mod reply;
 #[cfg(test)]
 mod tests;
 
+use serde::de::DeserializeOwned;
+
 use crate::{
-    ADDRESS_KEYS, About, Call, Definition, Kind, Lookup, Reply, ResolveError, Rest, Seen, escape,
-    judge_status,
+    ADDRESS_KEYS, About, Call, Definition, Instance, Kind, Lookup, Reply, ResolveError, Rest, Seen,
+    escape, judge_status,
 };
 use keys::KEYS;
 
@@ -85,28 +87,18 @@ async fn service(
     if is_health && rest.lookup().query.value("passing_only") == Some("true") {
         call = call.query("passing", "true");
     }
-    let reply = call.send().await?;
+    let part = format!("service {name}");
     if is_health {
-        let list: Vec<reply::Healthy> = call.parse(&reply)?;
-        let instances = list.into_iter().map(reply::Healthy::instance);
-        add(rest, operation, instances, seen);
+        read_list(&call, &part, reply::Healthy::instance, seen).await
     } else {
-        let list: Vec<reply::Listed> = call.parse(&reply)?;
-        let instances = list.into_iter().map(reply::Listed::instance);
-        add(rest, operation, instances, seen);
+        read_list(&call, &part, reply::Listed::instance, seen).await
     }
-    record_gaps(rest, operation, &format!("service {name}"), &reply, seen);
-    Ok(())
 }
 
 async fn nodes(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let call = common(rest.get(reply::NODES, "v1/catalog/nodes"));
-    let reply = call.send().await?;
-    let list: Vec<reply::Node> = call.parse(&reply)?;
-    let instances = list.into_iter().map(|node| node.instance(reply::NODES));
-    add(rest, reply::NODES, instances, seen);
-    record_gaps(rest, reply::NODES, "nodes", &reply, seen);
-    Ok(())
+    let instance = |node: reply::Node| node.instance(reply::NODES);
+    read_list(&call, "nodes", instance, seen).await
 }
 
 async fn peers(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
@@ -114,7 +106,7 @@ async fn peers(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let call = call.optional_query("dc", rest.lookup().value("datacenter"));
     let list: Vec<String> = call.json().await?;
     let instances = list.iter().map(|peer| reply::peer(peer));
-    add(rest, reply::PEERS, instances, seen);
+    add(&call, instances, seen);
     Ok(())
 }
 
@@ -136,28 +128,27 @@ fn common(mut call: Call<'_>) -> Call<'_> {
 }
 
 /// Adds the instances in `list` to `seen`. An invalid entry becomes a gap.
-fn add(
-    rest: &Rest<'_>,
-    operation: &'static str,
-    list: impl Iterator<Item = Result<crate::Instance, String>>,
-    seen: &mut Seen,
-) {
+fn add(call: &Call<'_>, list: impl Iterator<Item = Result<Instance, String>>, seen: &mut Seen) {
+    let (rest, operation) = (call.rest(), call.operation());
     let malformed = |why: String| rest.malformed(operation, &format!("the list {why}"));
     for entry in list {
         seen.add_record(entry.map_err(malformed));
     }
 }
 
-/// Marks the result as incomplete if the cluster has no leader, or if ACLs may have filtered the
-/// result.
-fn record_gaps(
-    rest: &Rest<'_>,
-    operation: &'static str,
+/// Reads a list of the catalog. Marks the result as incomplete if the cluster has no leader, or if
+/// ACLs may have filtered the result.
+async fn read_list<T: DeserializeOwned>(
+    call: &Call<'_>,
     part: &str,
-    reply: &Reply,
+    instance: impl Fn(T) -> Result<Instance, String>,
     seen: &mut Seen,
-) {
-    if let Some(cause) = acl_filter_reason(rest.lookup(), reply) {
+) -> Result<(), ResolveError> {
+    let (rest, operation) = (call.rest(), call.operation());
+    let reply = call.send().await?;
+    let list: Vec<T> = call.parse(&reply)?;
+    add(call, list.into_iter().map(instance), seen);
+    if let Some(cause) = acl_filter_reason(rest.lookup(), &reply) {
         let error = rest.error(Kind::Denied, operation).with("cause", cause);
         seen.gap(format!("{part}, entries hidden by ACLs"), error);
     }
@@ -166,6 +157,7 @@ fn record_gaps(
         let error = error.with("cause", "the catalog has no leader and may be stale");
         seen.gap(format!("{part}, recent changes"), error);
     }
+    Ok(())
 }
 
 /// Checks whether Consul's ACLs may have hidden entries from `reply`. If so, returns an explanation

@@ -123,6 +123,11 @@ impl<'r> Call<'r> {
         self.rest
     }
 
+    /// The name of the call in errors.
+    pub(crate) const fn operation(&self) -> &'static str {
+        self.operation
+    }
+
     /// The URL of the call, for signatures.
     pub const fn url(&self) -> &Url {
         &self.url
