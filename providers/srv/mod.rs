@@ -13,7 +13,6 @@
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
 
@@ -87,7 +86,7 @@ fn check(query: &Query) -> Result<(), QueryError> {
 /// An SRV record whose target is not resolved yet. The addresses of `host` are later added to
 /// `instance`.
 struct Service {
-    host: Arc<str>,
+    host: String,
     instance: Instance,
 }
 
@@ -112,8 +111,10 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
     if is_names(lookup.query) {
         for Service { host, instance } in services {
-            let known = parse_target(lookup, &host).map(|host| vec![host]);
-            add(&host, instance, known, seen);
+            match parse_target(lookup, &host) {
+                Ok(target) => seen.add(instance.with_address(Address::from_host(target))),
+                Err(error) => seen.gap(format!("target {host}"), error),
+            }
         }
     } else {
         resolve(lookup, services, seen).await;
@@ -126,7 +127,7 @@ const CALL: &str = "look up";
 
 /// Resolves the distinct targets concurrently.
 async fn resolve(lookup: Lookup<'_>, services: Vec<Service>, seen: &mut Seen) {
-    let mut by_host: BTreeMap<Arc<str>, Vec<Instance>> = BTreeMap::new();
+    let mut by_host: BTreeMap<String, Vec<Instance>> = BTreeMap::new();
     for Service { host, instance } in services {
         by_host.entry(host).or_default().push(instance);
     }
@@ -146,9 +147,9 @@ async fn resolve(lookup: Lookup<'_>, services: Vec<Service>, seen: &mut Seen) {
                     let error = names::failed(lookup, &host, error);
                     seen.gap(format!("target {host}"), error);
                 }
-                let hosts: Vec<Host> = ips.into_iter().map(Host::Ip).collect();
-                for instance in instances.into_iter().filter(|_| !hosts.is_empty()) {
-                    add(&host, instance, Ok(hosts.clone()), seen);
+                for mut instance in instances.into_iter().filter(|_| !ips.is_empty()) {
+                    instance.addresses = ips.iter().copied().map(Address::of).collect();
+                    seen.add(instance);
                 }
             }
         }
@@ -180,21 +181,6 @@ fn parse_target(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
     }
 }
 
-fn add(
-    host: &str,
-    mut instance: Instance,
-    known: Result<Vec<Host>, ResolveError>,
-    seen: &mut Seen,
-) {
-    match known {
-        Ok(hosts) => {
-            instance.addresses = hosts.into_iter().map(Address::from_host).collect();
-            seen.add(instance);
-        }
-        Err(error) => seen.gap(format!("target {host}"), error),
-    }
-}
-
 /// Converts an SRV record to a `Service`; `None` for the target `.`, which means "no such service".
 fn service(record: &Record) -> Option<Service> {
     let RecordData::Srv {
@@ -218,7 +204,7 @@ fn service(record: &Record) -> Option<Service> {
         ("weight".to_owned(), weight.to_string()),
     ]);
     Some(Service {
-        host: host.into(),
+        host: host.to_owned(),
         instance,
     })
 }
