@@ -183,7 +183,6 @@ async fn with_timeout<T>(
 /// (<https://docs.aws.amazon.com/sdkref/latest/guide/settings-reference.html>).
 fn from_variables(variables: &Environment, region: &str, pair: Option<Credentials>) -> SdkConfig {
     let value = |name| variables.value(name);
-    let is_set = |name| value(name).is_some_and(|text| text.eq_ignore_ascii_case("true"));
     let own = || {
         let id = value("AWS_ACCESS_KEY_ID")?;
         let secret = value("AWS_SECRET_ACCESS_KEY")?;
@@ -193,7 +192,7 @@ fn from_variables(variables: &Environment, region: &str, pair: Option<Credential
     let mut config = SdkConfig::builder()
         .behavior_version(behavior())
         .region(Region::new(region.to_owned()))
-        .use_fips(is_set("AWS_USE_FIPS_ENDPOINT"))
+        .use_fips(variables.is_true("AWS_USE_FIPS_ENDPOINT"))
         .use_dual_stack(variables.wants_aws_dual_stack());
     config.set_endpoint_url(value("AWS_ENDPOINT_URL"));
     config.set_credentials_provider(pair.or_else(own).map(SharedCredentialsProvider::new));

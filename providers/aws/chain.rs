@@ -79,8 +79,7 @@ impl Chain {
             request.headers.remove(TOKEN);
         }
         let variables = self.transport.lookup().io.environment();
-        let is_strict = variables.value(ONLY_WITH_TOKEN);
-        let is_strict = is_strict.is_some_and(|text| text.eq_ignore_ascii_case("true"));
+        let is_strict = variables.is_true(ONLY_WITH_TOKEN);
         if request.url.path() != TOKEN_PATH || is_strict {
             let outcome = self.once(request).await;
             let has_timed_out = match &outcome {

@@ -99,14 +99,9 @@ fn is_valid_name(text: &str, max_len: usize, others: &str) -> bool {
 fn check_cluster(text: &str) -> Result<(), String> {
     let name = text.rsplit('/').next().unwrap_or_default();
     let is_arn = text == name || (text.starts_with("arn:") && text.contains(":cluster/"));
-    if is_arn
-        && !name.is_empty()
-        && is_valid_name(name, 255, "-_")
-        && is_valid_name(text, 512, ":/-_")
-    {
-        return Ok(());
-    }
-    Err("must be a cluster name or ARN".to_owned())
+    let is_name = !name.is_empty() && is_valid_name(name, 255, "-_");
+    let is_valid = is_arn && is_name && is_valid_name(text, 512, ":/-_");
+    is_valid.ok_or_else(|| "must be a cluster name or ARN".to_owned())
 }
 
 fn check_family(text: &str) -> Result<(), String> {

@@ -181,10 +181,8 @@ pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
 pub(super) fn check_name(text: &str) -> Result<(), String> {
     let is_letter = |c: char| c.is_alphanumeric() || "-_.()".contains(c);
     let is_name = text.chars().count() <= NAME_CHARS_MAX && !text.ends_with('.');
-    if is_name && text.chars().all(is_letter) {
-        return Ok(());
-    }
-    Err("must contain only letters, digits, `-`, `_`, `.` and parentheses".to_owned())
+    let reason = "must contain only letters, digits, `-`, `_`, `.` and parentheses";
+    (is_name && text.chars().all(is_letter)).ok_or_else(|| reason.to_owned())
 }
 
 /// Checks a list of subscription ids.

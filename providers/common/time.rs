@@ -61,13 +61,9 @@ pub fn parse_duration(text: &str) -> Result<Duration, &'static str> {
 fn parse_part(text: &str) -> Result<(u128, &str), &'static str> {
     const SYNTAX: &str = "write numbers with units (ns, us, ms, s, m, h), such as 30s or 1h30m";
     let number_len = text.find(|c: char| !c.is_ascii_digit() && c != '.');
-    let (number, rest) = text
-        .split_at_checked(number_len.unwrap_or(text.len()))
-        .ok_or(SYNTAX)?;
+    let (number, rest) = text.split_at(number_len.unwrap_or(text.len()));
     let unit_len = rest.find(|c: char| c.is_ascii_digit() || c == '.');
-    let (unit, rest) = rest
-        .split_at_checked(unit_len.unwrap_or(rest.len()))
-        .ok_or(SYNTAX)?;
+    let (unit, rest) = rest.split_at(unit_len.unwrap_or(rest.len()));
     if unit.is_empty() {
         return Err("has no unit; write one, such as 30s or 1h30m");
     }

@@ -178,13 +178,10 @@ fn check_label_key(text: &str) -> Result<(), String> {
 fn check_name(text: &str) -> Result<(), String> {
     let is_letter = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let is_name = text.starts_with(|c: char| c.is_ascii_lowercase());
-    if is_name && text.len() <= NAME_CHARS_MAX && text.chars().all(is_letter) {
-        return Ok(());
-    }
-    Err(
-        "must be a name of lower-case letters, digits and hyphens, without its zone or region"
-            .to_owned(),
-    )
+    let is_valid = is_name && text.len() <= NAME_CHARS_MAX && text.chars().all(is_letter);
+    let reason =
+        "must be a name of lower-case letters, digits and hyphens, without its zone or region";
+    is_valid.ok_or_else(|| reason.to_owned())
 }
 
 fn check_project(text: &str) -> Result<(), String> {

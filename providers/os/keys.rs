@@ -88,11 +88,7 @@ fn check_auth_url(text: &str) -> Result<(), String> {
 }
 
 fn check_insecure(text: &str) -> Result<(), String> {
-    if matches!(text, "false" | "0" | "no") {
-        return Ok(());
-    }
-    Err(
-        "is not supported: certificates are always checked; set `ca_file` to the cloud's CA"
-            .to_owned(),
-    )
+    let reason =
+        "is not supported: certificates are always checked; set `ca_file` to the cloud's CA";
+    matches!(text, "false" | "0" | "no").ok_or_else(|| reason.to_owned())
 }

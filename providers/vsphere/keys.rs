@@ -32,11 +32,6 @@ pub(super) const KEYS: &[Key] = &[
 ];
 
 fn check_insecure(text: &str) -> Result<(), String> {
-    if go_bool(text) == Some(false) {
-        return Ok(());
-    }
-    Err(
-        "is not supported: certificates are always checked; set `ca_file` to vCenter's CA"
-            .to_owned(),
-    )
+    let reason = "is not supported: certificates are always checked; set `ca_file` to vCenter's CA";
+    (go_bool(text) == Some(false)).ok_or_else(|| reason.to_owned())
 }

@@ -22,26 +22,19 @@ const TAG_KEYS: &[&str] = &[
 ];
 
 /// Why a quoted string is invalid.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Broken {
     /// The closing quote is missing.
+    #[error("the closing quote is missing")]
     Unbalanced,
     /// The input ends after a backslash.
+    #[error("the text ends with a backslash")]
     Unterminated,
     /// The string contains a raw line break, an escape sequence that is invalid in Go, or escapes
     /// that decode to invalid UTF-8.
+    #[error("an escape, line break or byte is not allowed in quotes")]
     Syntax,
-}
-
-impl fmt::Display for Broken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unbalanced => "the closing quote is missing",
-            Self::Unterminated => "the text ends with a backslash",
-            Self::Syntax => "an escape, line break or byte is not allowed in quotes",
-        })
-    }
 }
 
 /// The kind of syntax error in a `key=value ...` config string.

@@ -31,13 +31,18 @@ impl Environment {
         value.filter(|value| !value.is_empty())
     }
 
+    /// Whether a variable is `true`, in upper or lower case.
+    pub(crate) fn is_true(&self, name: &str) -> bool {
+        let value = self.value(name);
+        value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
     /// Whether requests to AWS must go to the endpoints that also have IPv6.
     ///
     /// This is for Quorate's agent. It is not promised, and may change in any release.
     #[doc(hidden)]
     pub fn wants_aws_dual_stack(&self) -> bool {
-        let value = self.value("AWS_USE_DUALSTACK_ENDPOINT");
-        value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        self.is_true("AWS_USE_DUALSTACK_ENDPOINT")
     }
 
     /// All variables whose name and value are UTF-8, for child processes.

@@ -79,17 +79,13 @@ pub(super) const fn ipv6_url(cloud: Cloud) -> Option<&'static str> {
     }
 }
 
-fn is_set(io: &Io, variable: &str, value: &str) -> bool {
-    let found = io.environment().value(variable);
-    found.is_some_and(|found| found.eq_ignore_ascii_case(value))
-}
-
 /// The URL of the cloud's metadata service, after the variables that the vendor's libraries read.
 pub(crate) fn metadata_url(io: &Io, cloud: Cloud) -> String {
     let variable = |name| io.environment().value(name);
     let configured = match cloud {
         Cloud::Aws => variable(AWS_VARIABLE).or_else(|| {
-            let is_ipv6 = is_set(io, "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "ipv6");
+            let mode = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE");
+            let is_ipv6 = mode.is_some_and(|mode| mode.eq_ignore_ascii_case("ipv6"));
             ipv6_url(cloud).filter(|_| is_ipv6).map(str::to_owned)
         }),
         Cloud::Azure => variable(AZURE_VARIABLE),
@@ -106,15 +102,15 @@ pub(crate) fn disabled_by(io: &Io, cloud: Cloud) -> Option<&'static str> {
         Cloud::Alibaba => "ALIBABA_CLOUD_ECS_METADATA_DISABLED",
         _ => return None,
     };
-    is_set(io, variable, "true").then_some(variable)
+    io.environment().is_true(variable).then_some(variable)
 }
 
 /// Whether requests may go without a session token if the service issues none. In a container the
 /// token is lost unless the machine's hop limit is 2.
 pub(super) fn is_token_optional(io: &Io, cloud: Cloud) -> bool {
     match cloud {
-        Cloud::Aws => !is_set(io, "AWS_EC2_METADATA_V1_DISABLED", "true"),
-        Cloud::Alibaba => !is_set(io, "ALIBABA_CLOUD_IMDSV1_DISABLED", "true"),
+        Cloud::Aws => !io.environment().is_true("AWS_EC2_METADATA_V1_DISABLED"),
+        Cloud::Alibaba => !io.environment().is_true("ALIBABA_CLOUD_IMDSV1_DISABLED"),
         _ => false,
     }
 }

@@ -99,7 +99,7 @@ pub(super) async fn verdicts(
     let shown = || "a secret is in its standard output or error".to_owned();
     results.push((
         "it prints no secret".to_owned(),
-        is_discreet.then_some(()).ok_or_else(shown),
+        is_discreet.ok_or_else(shown),
     ));
     results
 }
