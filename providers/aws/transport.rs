@@ -1,9 +1,9 @@
 //! Sends every AWS request of a lookup, whether the SDK or this crate built it.
 //!
-//! The transport owns a clone of the lookup's [`crate::Io`], because the SDK requires a `'static` HTTP
-//! client. API calls ([`Transport::calls`]) get this crate's usual retries and limits, so the SDK's
-//! retries are disabled. Requests of the SDK's credential chain ([`super::chain`]) are sent
-//! once, because the chain has its own delays and limits.
+//! The transport owns a clone of the lookup's [`Io`](crate::Io), because the SDK requires a
+//! `'static` HTTP client. API calls ([`Transport::calls`]) get this crate's usual retries and
+//! limits, so the SDK's retries are disabled. Requests of the SDK's credential chain
+//! ([`super::chain`]) are sent once, because the chain has its own delays and limits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

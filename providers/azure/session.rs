@@ -132,10 +132,8 @@ impl Session {
         circumstances: &str,
         time: Duration,
     ) -> Result<T, ResolveError> {
-        let (key, now) = (
-            format!("{url} {circumstances}"),
-            self.inputs.io.clock().elapsed(),
-        );
+        let key = format!("{url} {circumstances}");
+        let now = self.inputs.io.clock().elapsed();
         let rest = self.rest().await?;
         if let Some(reply) = self.inputs.io.memory.get(&key, now) {
             return rest.get(operation, "").parse(&reply);

@@ -173,14 +173,14 @@ async fn unresolved_target_is_gap() {
 #[tokio::test]
 async fn absent_service_and_server_failure_are_distinct_errors() {
     let empty = FakeDns::default();
-    let text = FakeDns::default().with_records(
+    let other = FakeDns::default().with_records(
         question(NAME, RecordKind::A),
         vec![record(9, RecordData::Address([10, 0, 0, 1].into()))],
     );
     let broken = FakeDns::default().with_failure(question(NAME, RecordKind::Srv));
     let rows = [
         (empty, Kind::Absent, "there is no such name", true),
-        (text, Kind::Absent, "the name has no such record", true),
+        (other, Kind::Absent, "the name has no such record", true),
         (
             broken,
             Kind::Unavailable,

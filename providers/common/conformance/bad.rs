@@ -141,7 +141,7 @@ impl Bad {
     }
 }
 
-fn reply(status: u16, more: &[(&'static str, &str)], body: &[u8]) -> Reply {
+pub(super) fn reply(status: u16, more: &[(&'static str, &str)], body: &[u8]) -> Reply {
     let mut headers = HeaderMap::new();
     let json = ("content-type", "application/json");
     for (name, value) in std::iter::once(&json).chain(more) {

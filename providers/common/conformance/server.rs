@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use reqwest::header::{HeaderMap, HeaderValue};
-
 use super::{Bad, Sample, Subject};
 use crate::{
     Answer, BoxFuture, Environment, FakeClock, FakeDns, FakeFiles, Http, HttpError, Io, Limits,
@@ -141,17 +139,12 @@ fn fitting<'a>(pages: &'a [(String, String)], target: &str) -> Option<&'a str> {
 }
 
 pub(super) fn json(status: u16, body: &str) -> Reply {
-    let mut headers = HeaderMap::new();
-    headers.insert("content-type", HeaderValue::from_static("application/json"));
     // Google's metadata server sends this header, and clients check it.
-    headers.insert("metadata-flavor", HeaderValue::from_static("Google"));
+    let google = ("metadata-flavor", "Google");
     // OpenStack's identity service returns the token in this header.
-    headers.insert("x-subject-token", HeaderValue::from_static("token"));
-    Reply {
-        status,
-        headers,
-        body: body.replace("{addr}", HOST).into_bytes(),
-    }
+    let openstack = ("x-subject-token", "token");
+    let body = body.replace("{addr}", HOST);
+    super::bad::reply(status, &[google, openstack], body.as_bytes())
 }
 
 pub(super) fn repeated(request: &Request) -> String {

@@ -231,22 +231,20 @@ async fn read(mut response: Response, bytes_max: usize, is_head: bool) -> Result
     }
     let (status, headers) = (response.status().as_u16(), response.headers().clone());
     let mut body = Vec::new();
-    loop {
-        let chunk = response.chunk().await.map_err(|error| HttpError::Cut {
-            cause: causes(error),
-        })?;
-        let Some(chunk) = chunk else {
-            return Ok(Reply {
-                status,
-                headers,
-                body,
-            });
-        };
+    let cut = |error| HttpError::Cut {
+        cause: causes(error),
+    };
+    while let Some(chunk) = response.chunk().await.map_err(cut)? {
         if body.len() + chunk.len() > bytes_max {
             return Err(too_large());
         }
         body.extend_from_slice(&chunk);
     }
+    Ok(Reply {
+        status,
+        headers,
+        body,
+    })
 }
 
 /// Formats an error and its causes on one line. Omits the request's URL, which may contain a

@@ -62,8 +62,8 @@ const fn signs(cloud: Cloud) -> &'static [Sign] {
             Sign::Has("chassis_asset_tag", "ibmcloud"),
         ],
         Cloud::DigitalOcean => &[Sign::Is("sys_vendor", "DigitalOcean")],
-        // This matches only Hetzner's cloud servers. Its dedicated servers report the motherboard maker
-        // as `sys_vendor`.
+        // This matches only Hetzner's cloud servers. Its dedicated servers report the motherboard
+        // maker as `sys_vendor`.
         Cloud::Hetzner => &[Sign::Is("sys_vendor", "Hetzner")],
         Cloud::Linode => &[
             Sign::Is("sys_vendor", "Linode"),
