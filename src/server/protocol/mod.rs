@@ -297,12 +297,12 @@ impl Request {
 
 /// A request with its routing information.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Envelope<R = Request> {
+pub struct Envelope {
     /// Set if the sender believes that the receiver is the leader. The receiver must then not
     /// forward the request.
     pub is_last_hop: bool,
     /// The request itself.
-    pub request: R,
+    pub request: Request,
 }
 
 /// The response, one variant for each kind of request. Large ones are boxed, because every waiting
@@ -498,29 +498,11 @@ pub fn encode_request_to(
 ) -> Result<Bytes, WireError> {
     let rest = (request, Trailer(caller));
     let from = || Request::From(caller.clone());
+    // Each tuple begins with the two fields of an `Envelope`.
     match target {
-        Some(target) => {
-            let request = Request::To(Box::new(target));
-            encode(&(
-                Envelope {
-                    is_last_hop,
-                    request,
-                },
-                from(),
-                rest,
-            ))
-        }
-        None if caller.is_sent() => encode(&(
-            Envelope {
-                is_last_hop,
-                request: from(),
-            },
-            rest,
-        )),
-        None => encode(&Envelope {
-            is_last_hop,
-            request: rest,
-        }),
+        Some(target) => encode(&(is_last_hop, Request::To(Box::new(target)), from(), rest)),
+        None if caller.is_sent() => encode(&(is_last_hop, from(), rest)),
+        None => encode(&(is_last_hop, rest)),
     }
 }
 
