@@ -69,21 +69,8 @@ impl Kind {
 }
 
 /// A protocol violation. The connection is closed, because the rest of the stream cannot be parsed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum FrameError {
-    /// The declared length is out of bounds.
-    #[error("frame length {claimed} is not between {min} and {max}")]
-    Length {
-        /// The length declared in the frame's header.
-        claimed: usize,
-        /// The length of a frame without payload.
-        min: usize,
-        /// The length of a frame whose payload has the maximum allowed size.
-        max: usize,
-    },
-    /// The kind is not known.
-    #[error("unknown frame kind {0}")]
-    Kind(u8),
+fn violation(why: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +106,7 @@ pub(super) struct FrameDecoder {
 impl FrameDecoder {
     /// Reads and validates the next frame's length. The length does not count the length field
     /// itself. Returns `None` until all four bytes of the field have arrived.
-    fn length(self, mut front: &[u8]) -> Result<Option<usize>, FrameError> {
+    fn length(self, mut front: &[u8]) -> io::Result<Option<usize>> {
         if front.len() < LENGTH_BYTES {
             return Ok(None);
         }
@@ -129,7 +116,8 @@ impl FrameDecoder {
         if (min..=max).contains(&claimed) {
             Ok(Some(claimed))
         } else {
-            Err(FrameError::Length { claimed, min, max })
+            let why = format!("frame length {claimed} is not between {min} and {max}");
+            Err(violation(why))
         }
     }
 }
@@ -139,8 +127,7 @@ impl Decoder for FrameDecoder {
     type Error = io::Error;
 
     fn decode(&mut self, src: &mut BytesMut) -> io::Result<Option<Frame>> {
-        let invalid = |why: FrameError| io::Error::new(io::ErrorKind::InvalidData, why);
-        let Some(length) = self.length(src).map_err(invalid)? else {
+        let Some(length) = self.length(src)? else {
             return Ok(None);
         };
         if src.len() - LENGTH_BYTES < length {
@@ -150,7 +137,8 @@ impl Decoder for FrameDecoder {
         let code = src.get_u8();
         let id = src.get_u64();
         let cluster = Some(src.get_u128()).filter(|bits| *bits != 0);
-        let kind = Kind::from_code(code).ok_or_else(|| invalid(FrameError::Kind(code)))?;
+        let unknown = || violation(format!("unknown frame kind {code}"));
+        let kind = Kind::from_code(code).ok_or_else(unknown)?;
         let payload_bytes = length - (HEAD_BYTES - LENGTH_BYTES);
         let payload = if payload_bytes == src.len() && payload_bytes > KEEP_BYTES {
             std::mem::replace(src, BytesMut::with_capacity(READ_BYTES))

@@ -178,14 +178,8 @@ pub(super) async fn receive(
             why: "it is too long",
         });
     }
-    let mut body = Vec::new();
-    from.take(u64::from(length))
-        .read_to_end(&mut body)
-        .await
-        .map_err(ended)?;
-    if body.len() < usize::from(length) {
-        return Err(HelloError::Ended(io::ErrorKind::UnexpectedEof));
-    }
+    let mut body = vec![0; usize::from(length)];
+    from.read_exact(&mut body).await.map_err(ended)?;
     if theirs != VERSION {
         return Err(HelloError::Version { theirs });
     }

@@ -75,7 +75,8 @@ pub enum Certified {
 }
 
 /// A connection or request between agents that have different cluster ids.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("cluster-conflict: {own} met {other} at {addr}")]
 pub struct Conflict {
     /// This agent's identity when the cluster ids were found to differ.
     pub own: PeerIdentity,
@@ -83,13 +84,6 @@ pub struct Conflict {
     pub other: PeerIdentity,
     /// The other agent's address.
     pub addr: SocketAddr,
-}
-
-impl fmt::Display for Conflict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { own, other, addr } = self;
-        write!(f, "cluster-conflict: {own} met {other} at {addr}")
-    }
 }
 
 /// Counts the connections and requests that failed because the peer is in a different cluster.

@@ -203,19 +203,10 @@ impl<S: Dispatch> Inbound<S> {
 
     /// Checks a request's cluster id and passes the request to the service.
     fn handle_request(&mut self, frame: Frame) {
-        let Frame {
-            id,
-            cluster,
-            payload,
-            ..
-        } = frame;
+        let (id, cluster) = (frame.id, frame.cluster);
         self.next_id = id.wrapping_add(1);
-        if self
-            .shared
-            .identity
-            .admit(&self.caller.remote, cluster)
-            .is_err()
-        {
+        let admitted = self.shared.identity.admit(&self.caller.remote, cluster);
+        if admitted.is_err() {
             self.send(Kind::Conflict, id, Bytes::new());
             return;
         }
@@ -224,7 +215,7 @@ impl<S: Dispatch> Inbound<S> {
             self.send(Kind::Refusal, id, Fault::not_enrolled().into());
             return;
         }
-        let bytes = payload.len();
+        let bytes = frame.payload.len();
         let caller = Caller {
             cluster,
             ..self.caller.clone()
@@ -234,7 +225,7 @@ impl<S: Dispatch> Inbound<S> {
             runtime,
             is_cancellable,
             lane,
-        } = Arc::clone(&self.shared.service).dispatch(caller, payload);
+        } = Arc::clone(&self.shared.service).dispatch(caller, frame.payload);
         let Ok(permit) = self.enter(lane) else {
             self.send(Kind::Busy, id, Bytes::new());
             return;
@@ -294,19 +285,12 @@ impl<S: Dispatch> Inbound<S> {
     }
 
     /// Queues the response to a finished request.
-    fn answer(
-        &mut self,
-        Done {
-            id,
-            bytes,
-            lane,
-            answer,
-        }: Done,
-    ) {
+    fn answer(&mut self, done: Done) {
+        let id = done.id;
         let is_read = self.cancellable.remove(&id).is_some();
-        self.ordinary -= usize::from(lane == Lane::Ordinary);
-        self.running_bytes = self.running_bytes.saturating_sub(bytes);
-        match answer {
+        self.ordinary -= usize::from(done.lane == Lane::Ordinary);
+        self.running_bytes = self.running_bytes.saturating_sub(done.bytes);
+        match done.answer {
             // A blocking read may have waited for minutes.
             Ok(_) if is_read && self.is_shut_out() => {
                 self.send(Kind::Refusal, id, Fault::not_enrolled().into());

@@ -45,7 +45,6 @@ enum Opened {
 #[derive(Debug)]
 pub struct Listener {
     socket: Box<dyn host::Listener>,
-    addr: SocketAddr,
     identity: Identity,
     limits: Limits,
     enrolments: Option<Arc<dyn Enrolments>>,
@@ -76,11 +75,8 @@ impl Listener {
                 source: Arc::new(error),
             },
         };
-        let socket = host.listen(addr).map_err(failed)?;
-        let addr = socket.addr();
         Ok(Self {
-            socket,
-            addr,
+            socket: host.listen(addr).map_err(failed)?,
             identity,
             limits,
             enrolments: None,
@@ -88,8 +84,8 @@ impl Listener {
     }
 
     /// Returns the listening address. If port 0 was requested, this contains the assigned port.
-    pub const fn addr(&self) -> SocketAddr {
-        self.addr
+    pub fn addr(&self) -> SocketAddr {
+        self.socket.addr()
     }
 
     /// Serves until `shutdown` completes. Then accepts no more requests, and gives running requests
@@ -103,18 +99,12 @@ impl Listener {
     ///
     /// Dropping the future closes the port and every connection at once.
     pub async fn serve<S: Dispatch>(self, service: Arc<S>, shutdown: impl Future<Output = ()>) {
-        let Self {
-            socket,
-            identity,
-            limits,
-            enrolments,
-            ..
-        } = self;
+        let (socket, limits) = (self.socket, self.limits);
         let shared = Arc::new(Shared {
             service,
-            identity,
+            identity: self.identity,
             limits,
-            enrolments,
+            enrolments: self.enrolments,
             ordinary: Arc::new(Semaphore::new(limits.running_total)),
             renewals: Arc::new(Semaphore::new(limits.running_total)),
             slots: Slots::new(limits.connections),

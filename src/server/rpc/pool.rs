@@ -37,6 +37,7 @@ struct Shared {
     limits: Limits,
     /// Where the connections' tasks run. `None` is the runtime of the first request.
     runtime: Option<Handle>,
+    /// Lock it only for a lookup, never across an await.
     connections: Mutex<HashMap<SocketAddr, Connection>>,
     /// Tells the connections of a failed peer. It also reaches those that were retired.
     failed: broadcast::Sender<SocketAddr>,
@@ -94,14 +95,14 @@ impl Pool {
 
     /// Closes the connections on which no request waits, except that to `addr`.
     pub fn close_others(&self, addr: SocketAddr) {
-        let mut connections = self.shared.connections();
+        let mut connections = lock(&self.shared.connections);
         connections.retain(|to, connection| *to == addr || connection.is_in_use());
     }
 
     /// Closes the connections to a peer that has failed. Their requests end at once, each with its
     /// true [`Outcome`]. A later request connects again.
     pub fn close(&self, addr: SocketAddr) {
-        self.shared.connections().remove(&addr);
+        lock(&self.shared.connections).remove(&addr);
         let _none_is_open = self.shared.failed.send(addr);
     }
 
@@ -208,7 +209,7 @@ impl Pool {
 
     /// Returns the pooled connection to `addr`, or opens a new connection.
     fn connection(&self, addr: SocketAddr) -> Connection {
-        let mut connections = self.shared.connections();
+        let mut connections = lock(&self.shared.connections);
         if let Some(connection) = connections.get(&addr)
             && !connection.is_closed()
             // A reload has turned TLS on. Pending requests keep the old connection.
@@ -247,20 +248,13 @@ impl Pool {
     /// This speeds up recovery after a network partition. A new connection works at once, but on
     /// the old connection Linux may wait two minutes to retransmit (RFC 6298, section 2.5).
     fn retire(&self, addr: SocketAddr, silent: &Connection) {
-        let mut connections = self.shared.connections();
+        let mut connections = lock(&self.shared.connections);
         if connections
             .get(&addr)
             .is_some_and(|kept| kept.is_same(silent))
         {
             connections.remove(&addr);
         }
-    }
-}
-
-impl Shared {
-    /// Locks the connection table. Hold the guard only for a lookup, never across an await.
-    fn connections(&self) -> std::sync::MutexGuard<'_, HashMap<SocketAddr, Connection>> {
-        lock(&self.connections)
     }
 }
 
