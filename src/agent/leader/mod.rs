@@ -82,14 +82,15 @@ impl Reconciler {
         while until(&mut view, |view| view.is_leader).await {
             info!(target: "agent.server", "cluster leadership acquired");
             self.lead().await;
-            self.local.report().send_replace(AutopilotReport::default());
+            self.local.report.send_replace(AutopilotReport::default());
             self.components.warn(WarningCode::ClientsOnConsul, None);
             info!(target: "agent.server", "cluster leadership lost");
         }
     }
 
     async fn lead(&self) {
-        let mut health = Health::new(Arc::clone(&self.components.host), self.local.report());
+        let report = Arc::clone(&self.local.report);
+        let mut health = Health::new(Arc::clone(&self.components.host), report);
         let mut catalog = Catalog::default();
         let mut unreported = Unreported::new(&self.raft.state());
         let mut checks = Checks::new(self.raft.clone(), self.gossip.clone());
@@ -105,7 +106,7 @@ impl Reconciler {
                 .membership
                 .cluster()
                 .filter(|_| self.raft.status().is_leader());
-            if cluster.is_some() && self.local.acls().maintain(is_start).await {
+            if cluster.is_some() && self.local.acls.maintain(is_start).await {
                 is_start = false;
             }
             // A new cluster records its ACL policy before autopilot's settings: see `Guard`.
@@ -148,7 +149,7 @@ impl Reconciler {
         }
         for session in sessions(&self.raft, &SessionsOf::All) {
             if nodes.on_consul.contains(&session.node.to_ascii_lowercase()) {
-                self.local.timers().renew(&session);
+                self.local.timers.renew(&session);
             }
         }
     }

@@ -110,7 +110,8 @@ pub(super) fn server(
         "reconcile",
         Reconciler::new(Arc::clone(components), server).run(),
     );
-    let sessions = session_timers::run(raft.clone(), components.raft_view.clone(), local.timers());
+    let timers = Arc::clone(&local.timers);
+    let sessions = session_timers::run(raft.clone(), components.raft_view.clone(), timers);
     tasks.spawn("sessions", sessions);
     let servers = components.gossip.watch_servers();
     let addresses = addresses::run(servers, raft.clone(), components.raft_view.clone());

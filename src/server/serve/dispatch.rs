@@ -146,9 +146,9 @@ impl Local {
             Request::Leader => Response::Leader(self.leader()),
             Request::Peers => Response::Peers(addresses(&self.raft.status())),
             Request::RaftConfiguration { stale } => self.configuration(caller, *stale),
-            Request::RemovePeer(peer) => Box::pin(self.remove(peer, None)).await?,
+            Request::RemovePeer(peer) => Box::pin(voters::remove(self, peer, None)).await?,
             Request::RemoveServer { peer, through } => {
-                Box::pin(self.remove(peer, Some(through.clone()))).await?
+                Box::pin(voters::remove(self, peer, Some(through.clone()))).await?
             }
             Request::Removal(raft_id) => self.removal(*raft_id),
             Request::Limits(scope) => Box::pin(self.limits_for(*scope, &authorizer)).await,

@@ -6,20 +6,20 @@ use std::time::Duration;
 
 use quorate_api::archive::Archive;
 use quorate_api::node::{
-    AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer, SavedSnapshot,
+    AutopilotReport, Consistency, NodeError, RaftConfiguration, RaftPeer, SavedSnapshot,
 };
 use quorate_api::{Workers, overloaded, rehearse};
 use quorate_base::acl::{ApiCaller, Authorizer};
 use quorate_base::host::Clock;
 use quorate_base::telemetry::AuditLog;
 use quorate_base::types::duration::millis;
-use quorate_base::types::{NodeName, RaftId, SessionId};
+use quorate_base::types::{RaftId, SessionId};
 use quorate_config::Config;
 use quorate_gossip::Gossip;
 use quorate_raft::{Freshness, Raft, ServerState, Status};
 use quorate_state::acl::{Pull, View};
 use quorate_state::limits::{Caller, forwarded_read_time};
-use quorate_state::{Applied, Command, Removal, RestoreStep, SessionsOf};
+use quorate_state::{Applied, Command, RestoreStep, SessionsOf};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -33,7 +33,6 @@ use super::snapshots::{Content, Snapshots};
 use super::stopping::StoppingServers;
 use super::sync_epochs::SyncEpochs;
 use super::transfers::Transfers;
-use super::voters;
 use super::warnings::Reports;
 use super::writes::Writes;
 use crate::protocol::{Payload, Response, Time, call};
@@ -46,12 +45,12 @@ use quorate_enrol::Issuer;
 pub struct Local {
     pub(super) raft: Raft,
     pub(super) gossip: Gossip,
-    clock: Arc<Clock>,
+    pub(super) clock: Arc<Clock>,
     stopping: CancellationToken,
-    /// Server health, published by the leader.
-    report: Arc<watch::Sender<AutopilotReport>>,
+    /// Server health, which autopilot publishes while this server leads.
+    pub report: Arc<watch::Sender<AutopilotReport>>,
     /// When sessions expire, while this server leads.
-    timers: Arc<SessionTimers>,
+    pub timers: Arc<SessionTimers>,
     pub(super) snapshots: Arc<Snapshots>,
     workers: Workers,
     pub(super) reads: Arc<Reads>,
@@ -59,7 +58,8 @@ pub struct Local {
     pub(super) issuer: Arc<Issuer>,
     pub(super) pool: Pool,
     guard: Arc<Guard>,
-    pub(super) acls: Arc<AclAdmin>,
+    /// The leader's duties for ACLs.
+    pub acls: Arc<AclAdmin>,
     transfers: Transfers,
     session_ttl_min: Duration,
     rpc_hold_timeout: Duration,
@@ -155,11 +155,6 @@ impl Local {
         &self.guard
     }
 
-    /// The leader's duties for ACLs.
-    pub fn acls(&self) -> Arc<AclAdmin> {
-        Arc::clone(&self.acls)
-    }
-
     /// The copy of the primary datacenter's ACL objects.
     pub fn replica(&self) -> &Arc<Replica> {
         &self.acls.replica
@@ -189,16 +184,6 @@ impl Local {
     /// Returns once this server has had no contact with the quorum for a while.
     pub async fn lost_quorum(&self) {
         self.raft.lost_quorum().await;
-    }
-
-    /// The session expiry timers.
-    pub fn timers(&self) -> Arc<SessionTimers> {
-        Arc::clone(&self.timers)
-    }
-
-    /// The channel on which autopilot publishes its health report while this server leads.
-    pub fn report(&self) -> Arc<watch::Sender<AutopilotReport>> {
-        Arc::clone(&self.report)
     }
 
     /// Returns the latest health report for all servers. Returns `None` if this server is not the
@@ -292,20 +277,6 @@ impl Local {
             reading.data = self.transfers.offer(bytes, || self.addr());
         }
         Ok(())
-    }
-
-    pub(super) async fn remove(
-        &self,
-        peer: &PeerName,
-        through: Option<NodeName>,
-    ) -> Result<Response, Rejection> {
-        let at_ms = self.clock.now_ms();
-        let removal = |raft_id| Removal {
-            raft_id,
-            through,
-            at_ms,
-        };
-        voters::remove(&self.raft, peer, removal).await
     }
 
     /// Looks up whether an operator removed the server `raft_id`. The removal is reported only once

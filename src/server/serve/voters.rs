@@ -11,11 +11,12 @@ use std::time::Duration;
 use quorate_api::node::{NodeError, PeerName};
 use quorate_autojoin::autopilot::may_go;
 use quorate_base::log::info;
-use quorate_base::types::{RaftId, join_with};
+use quorate_base::types::{NodeName, RaftId, join_with};
 use quorate_raft::{PeerStatus, Raft, Status, TransferError, WriteError};
 use quorate_state::{Command, Removal};
 use tokio::time::{Instant, timeout};
 
+use super::local::Local;
 use super::reads::Rejection;
 use crate::protocol::Response;
 
@@ -28,11 +29,12 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 /// The removal is first recorded in the replicated state. The record keeps autopilot from adding
 /// the server again until the server's data directory is wiped. It also lets the next leader finish
 /// the removal if this leader fails halfway.
-pub(crate) async fn remove(
-    raft: &Raft,
+pub(super) async fn remove(
+    local: &Local,
     name: &PeerName,
-    removal: impl FnOnce(RaftId) -> Removal,
+    through: Option<NodeName>,
 ) -> Result<Response, Rejection> {
+    let (raft, at_ms) = (&local.raft, local.clock.now_ms());
     let status = raft.status();
     if !status.is_leader() {
         return Err(Response::NotLeader);
@@ -42,7 +44,12 @@ pub(crate) async fn remove(
     confirm_quorum_without(raft, id).await?;
     info!(target: "agent.server", id = %id, name = %node_name, reason = "operator",
         "removing server from the raft configuration");
-    match raft.write(Command::RemoveServer(removal(id))).await {
+    let removal = Removal {
+        raft_id: id,
+        through,
+        at_ms,
+    };
+    match raft.write(Command::RemoveServer(removal)).await {
         Ok(_noted) => {}
         Err(WriteError::NotLeader) => return Err(Response::NotLeader),
         Err(error) => return Err(NodeError::Failed(error.to_string()).into()),

@@ -73,7 +73,7 @@ async fn advance(
         .map_err(|why| failed(&why))?;
     if local.is_leader() {
         // The new management token has to exist before any server drops the old one.
-        local.acls().maintain(false).await;
+        local.acls.maintain(false).await;
     }
     Ok(())
 }

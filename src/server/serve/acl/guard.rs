@@ -530,16 +530,12 @@ impl Guard {
     async fn catch_up(&self, request: &Request) -> Result<(), Rejection> {
         let is_stale = match request {
             Request::RaftConfiguration { stale: true } | Request::Limits(_) => return Ok(()),
-            Request::Select(select) => select.consistency == Consistency::Stale,
-            Request::Read(read) | Request::StreamKeys(read) => {
-                read.consistency == Consistency::Stale
-            }
             Request::SaveSnapshot(consistency) => *consistency == Consistency::Stale,
             // Clients cache the result, so prefer the leader's. Without one, the last state serves.
             Request::Resolve(_) => !self.follows(),
             // Each server answers for itself.
             Request::Enrolment(Operation::Stage) => true,
-            _ => false,
+            _ => request.is_stale(),
         };
         if !is_stale {
             return barrier(&self.raft, Freshness::Lease).await;

@@ -70,19 +70,8 @@ pub(super) enum Need {
 #[derive(Debug)]
 struct Job {
     need: Need,
-    /// Dropped when the round has ended, which wakes the receiver.
-    _done: oneshot::Sender<()>,
-}
-
-impl Job {
-    /// Creates a job that nobody waits for.
-    fn detached(need: Need) -> Self {
-        let (sender, _) = oneshot::channel();
-        Self {
-            need,
-            _done: sender,
-        }
-    }
+    /// Dropped when the round has ended, which wakes the receiver. `None` if nobody waits.
+    _done: Option<oneshot::Sender<()>>,
 }
 
 /// Why replication is held.
@@ -208,7 +197,7 @@ impl Replica {
     /// Like [`Self::fetch`], for a caller that cannot wait and will come again.
     pub(crate) fn fetch_soon(&self, caller: &ApiCaller) {
         for secret in self.unknown(caller, None) {
-            drop(self.jobs.try_send(Job::detached(Need::Token(secret))));
+            self.ask_for(Need::Token(secret));
         }
     }
 
@@ -219,22 +208,22 @@ impl Replica {
 
     /// Starts a round, because the copy may have been replaced.
     pub(super) fn catch_up_soon(&self) {
-        drop(self.jobs.try_send(Job::detached(Need::Everything)));
+        self.ask_for(Need::Everything);
+    }
+
+    /// Queues a job that nobody waits for, unless the queue is full.
+    fn ask_for(&self, need: Need) {
+        drop(self.jobs.try_send(Job { need, _done: None }));
     }
 
     /// Returns whether a round has begun and ended in time, with whatever result.
     pub(super) async fn wait_for(&self, need: Need) -> bool {
         let (sender, ended) = oneshot::channel();
-        let round = async {
-            self.jobs
-                .send(Job {
-                    need,
-                    _done: sender,
-                })
-                .await
-                .is_ok()
-                && ended.await.is_err()
+        let job = Job {
+            need,
+            _done: Some(sender),
         };
+        let round = async { self.jobs.send(job).await.is_ok() && ended.await.is_err() };
         timeout(PATIENCE, round).await.unwrap_or(false)
     }
 
