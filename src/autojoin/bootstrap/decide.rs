@@ -298,8 +298,8 @@ fn unseen(view: &View) -> Option<Decision> {
 /// `docs/internals/one-cluster.md`). Of two such servers, the later one then sees the earlier one.
 fn unlisted(view: &View) -> Option<Decision> {
     let founds_alone = view.is_guarded() && view.own.expectation == Expectation::Servers(1);
-    let source = view.unlisted_by.clone().filter(|_| founds_alone)?;
-    Some(Decision::Wait(Waiting::Unlisted { source }))
+    let entry = view.unlisted_by.clone().filter(|_| founds_alone)?;
+    Some(Decision::Wait(Waiting::Unlisted { entry }))
 }
 
 /// Waits if another server is supposed to propose the cluster. Among the servers with

@@ -4,24 +4,28 @@
 
 use std::fmt;
 
-use quorate_base::types::{Address, ClusterId, NodeName, Reason, short_list};
+use quorate_base::types::{Address, ClusterId, NodeName, Reason, join_with, short_list};
 
 use super::Expectation;
 
 /// Why a server is waiting instead of bootstrapping.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Waiting {
     /// This server has neither `bootstrap_expect` nor `-bootstrap` (rule 3 of
     /// `docs/internals/one-cluster.md`).
+    #[error("this server has no bootstrap_expect and is waiting for a cluster to add it")]
     NotAsked,
     /// The server has raft data, but no record of which cluster the data belongs to.
+    #[error("the data directory holds raft data but no record of its cluster")]
     LedgerLost,
     /// More than one cluster is known.
+    #[error("more than one cluster was found: {}", short_list(clusters))]
     Ambiguous {
         /// The clusters, in ascending order.
         clusters: Vec<ClusterId>,
     },
     /// Servers have different bootstrap settings (rule 3 of `docs/internals/one-cluster.md`).
+    #[error("this server has {own}, {}", settings_of(others))]
     Mismatch {
         /// This server's setting.
         own: Expectation,
@@ -31,6 +35,7 @@ pub enum Waiting {
     /// Some servers or `retry_join` addresses do not respond. This server waits, because it cannot
     /// rule out that they already belong to a cluster (rules 4 and 5 of
     /// `docs/internals/one-cluster.md`).
+    #[error("{}", unknown_peers(silent, unreached, sources))]
     UnknownPeers {
         /// Servers that were discovered through gossip but did not respond.
         silent: Vec<NodeName>,
@@ -41,12 +46,17 @@ pub enum Waiting {
     },
     /// This server would create a cluster alone, but its provider does not list it (rule 10 of
     /// `docs/internals/one-cluster.md`).
+    #[error(
+        "{entry} does not list this server, so it may lack other servers too; tag this machine, \
+         or correct the entry"
+    )]
     Unlisted {
         /// The `retry_join` entry.
-        source: String,
+        entry: String,
     },
     /// Fewer than `bootstrap_expect` servers are available to form a cluster (rule 2 of
     /// `docs/internals/one-cluster.md`).
+    #[error("{} of {expect} servers are here: {}", here.len(), short_list(here))]
     Servers {
         /// Names of the available servers, including this server.
         here: Vec<NodeName>,
@@ -55,11 +65,13 @@ pub enum Waiting {
     },
     /// Another server is about to propose a new cluster (rule 6 of
     /// `docs/internals/one-cluster.md`).
+    #[error("waiting for {proposer} to start the bootstrap")]
     StandBy {
         /// The server that will propose.
         proposer: NodeName,
     },
     /// A bootstrap proposal is in progress.
+    #[error("{}", in_progress(*cluster, proposer.as_ref()))]
     InProgress {
         /// The id of the proposed cluster.
         cluster: ClusterId,
@@ -69,6 +81,11 @@ pub enum Waiting {
     /// A bootstrap attempt is stuck. Some of the proposed voters do not respond. Without them, the
     /// other voters can neither complete nor abort the attempt (rule 9 of
     /// `docs/internals/one-cluster.md`).
+    #[error(
+        "the bootstrap of cluster {cluster} waits for servers that do not answer ({}); bring them \
+         back, or, if they are lost for good, run `quorate operator bootstrap abandon`",
+        short_list(silent)
+    )]
     Blocked {
         /// The id of the proposed cluster.
         cluster: ClusterId,
@@ -93,12 +110,6 @@ impl Waiting {
         }
     }
 
-    /// The stable code for this state, as shown in the log and in the `quorate.founding` value of
-    /// `quorate info`.
-    pub const fn code(&self) -> &'static str {
-        self.reason().code()
-    }
-
     /// Lists what is holding up the bootstrap, such as server names, addresses, `retry_join`
     /// entries or cluster ids.
     pub fn missing(&self) -> Vec<String> {
@@ -119,7 +130,7 @@ impl Waiting {
                 let plural = if more == 1 { "" } else { "s" };
                 vec![format!("{more} more server{plural}")]
             }
-            Self::Unlisted { source } => vec![source.clone()],
+            Self::Unlisted { entry } => vec![entry.clone()],
             Self::StandBy { proposer } => vec![proposer.to_string()],
             Self::InProgress { proposer, .. } => proposer.iter().map(ToString::to_string).collect(),
             Self::Blocked { silent, .. } => texts(silent),
@@ -127,78 +138,27 @@ impl Waiting {
     }
 }
 
-impl fmt::Display for Waiting {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotAsked => f.write_str(
-                "this server has no bootstrap_expect and is waiting for a cluster to add it",
-            ),
-            Self::LedgerLost => {
-                f.write_str("the data directory holds raft data but no record of its cluster")
-            }
-            Self::Ambiguous { clusters } => {
-                let clusters = short_list(clusters);
-                write!(f, "more than one cluster was found: {clusters}")
-            }
-            Self::Mismatch { own, others } => {
-                let others = others
-                    .iter()
-                    .map(|(name, value)| format!("{name} has {value}"));
-                write!(f, "this server has {own}, {}", short_list(others))
-            }
-            Self::UnknownPeers {
-                silent,
-                unreached,
-                sources,
-            } => unknown_peers(f, silent, unreached, sources),
-            Self::Servers { here, expect } => {
-                let (count, names) = (here.len(), short_list(here));
-                write!(f, "{count} of {expect} servers are here: {names}")
-            }
-            Self::Unlisted { source } => write!(
-                f,
-                "{source} does not list this server, so it may lack other servers too; tag this \
-                 machine, or correct the entry"
-            ),
-            Self::StandBy { proposer } => {
-                write!(f, "waiting for {proposer} to start the bootstrap")
-            }
-            Self::InProgress { cluster, proposer } => match proposer {
-                Some(proposer) => write!(f, "{proposer} is bootstrapping cluster {cluster}"),
-                None => write!(f, "cluster {cluster} is being bootstrapped"),
-            },
-            Self::Blocked { cluster, silent } => {
-                let silent = short_list(silent);
-                write!(
-                    f,
-                    "the bootstrap of cluster {cluster} waits for servers that do not answer \
-                     ({silent}); bring them back, or, if they are lost for good, run `quorate \
-                     operator bootstrap abandon`"
-                )
-            }
-        }
+fn settings_of(servers: &[(NodeName, Expectation)]) -> String {
+    let describe = |(name, value): &(NodeName, Expectation)| format!("{name} has {value}");
+    short_list(servers.iter().map(describe))
+}
+
+fn in_progress(cluster: ClusterId, proposer: Option<&NodeName>) -> String {
+    match proposer {
+        Some(proposer) => format!("{proposer} is bootstrapping cluster {cluster}"),
+        None => format!("cluster {cluster} is being bootstrapped"),
     }
 }
 
-fn unknown_peers(
-    f: &mut fmt::Formatter<'_>,
-    silent: &[NodeName],
-    unreached: &[Address],
-    sources: &[String],
-) -> fmt::Result {
-    f.write_str("no answer from peers that may already be in a cluster:")?;
-    let mut separator = " ";
-    for (what, names) in [
+fn unknown_peers(silent: &[NodeName], unreached: &[Address], sources: &[String]) -> String {
+    let lists = [
         ("servers", short_list(silent)),
         ("addresses", short_list(unreached)),
         ("sources", short_list(sources)),
-    ] {
-        if !names.is_empty() {
-            write!(f, "{separator}{what} {names}")?;
-            separator = "; ";
-        }
-    }
-    Ok(())
+    ];
+    let shown = lists.iter().filter(|(_, names)| !names.is_empty());
+    let shown = join_with(shown.map(|(what, names)| format!(" {what} {names}")), ";");
+    format!("no answer from peers that may already be in a cluster:{shown}")
 }
 
 fn texts<T: fmt::Display>(items: &[T]) -> Vec<String> {

@@ -92,7 +92,7 @@ pub(super) fn decision(view: &View, decision: &Decision) -> &'static str {
         Decision::Wait(Waiting::UnknownPeers { .. }) if !has_silent(view) => {
             "waiting-unknown-peers, of all that could be"
         }
-        Decision::Wait(waiting) => waiting.code(),
+        Decision::Wait(waiting) => waiting.reason().code(),
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) fn propose(members: &[u128], ask: &[u128]) -> Decision {
 /// The code of a wait; anything else is a failure.
 pub(super) fn code(view: &View) -> &'static str {
     match decide(view) {
-        Decision::Wait(waiting) => waiting.code(),
+        Decision::Wait(waiting) => waiting.reason().code(),
         decision => panic!("no wait: {decision:?}"),
     }
 }
@@ -271,7 +271,10 @@ fn lone_founder_waits_for_silent_addresses_and_for_its_provider_to_list_it() {
     assert_eq!(decide(&view), propose(&[1], &[]));
     let source = "provider=aws".to_owned();
     view.unlisted_by = Some(source.clone());
-    assert_eq!(decide(&view), Decision::Wait(Waiting::Unlisted { source }));
+    assert_eq!(
+        decide(&view),
+        Decision::Wait(Waiting::Unlisted { entry: source })
+    );
     view.unlisted_by = None;
     view.unreached.insert("10.0.0.9:8301".parse().unwrap());
     assert_eq!(code(&view), "waiting-unknown-peers");

@@ -33,7 +33,7 @@ fn mismatch_names_each_setting() {
         own: Expectation::Servers(3),
         others: vec![("s2".parse().unwrap(), Expectation::Servers(1))],
     };
-    assert_eq!(waiting.code(), "expect-mismatch");
+    assert_eq!(waiting.reason().code(), "expect-mismatch");
     assert_eq!(
         waiting.to_string(),
         "this server has bootstrap_expect = 3, s2 has bootstrap_expect = 1"
