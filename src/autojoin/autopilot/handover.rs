@@ -25,7 +25,6 @@ impl View {
     /// that takes a vote over does not wait for `server_stabilization_time`, because the voter may not
     /// have that long.
     pub fn handover(&self, stopping: &BTreeSet<RaftId>, zones: &Zones) -> Option<Handover> {
-        let voters = || self.peers.iter().filter(|peer| peer.is_voter);
         let stops = |peer: &&Peer| stopping.contains(&peer.raft_id);
         let stays = |peer: &&Peer| {
             !stops(peer) && self.is_healthy(peer) && !self.removed.contains(&peer.raft_id)
@@ -35,41 +34,33 @@ impl View {
         if own.filter(stays).is_some_and(|own| !own.is_voter) {
             return Some(Handover::Promote(self.own));
         }
-        voters().find(stops)?;
+        self.voters().find(stops)?;
         let min_quorum = usize::try_from(self.config.min_quorum).unwrap_or(usize::MAX);
         let enough = voters_to_keep(self.expected).max(min_quorum);
 
-        let learners = self
-            .peers
-            .iter()
-            .filter(|peer| !peer.is_voter)
-            .filter(stays);
+        let learners = self.learners().filter(stays);
         let best =
             learners.min_by_key(|peer| zones.voters_beside(self, peer).unwrap_or(usize::MAX));
-        if let Some(learner) = best.filter(|_| voters().filter(stays).count() < enough) {
+        if let Some(learner) = best.filter(|_| self.voters().filter(stays).count() < enough) {
             return Some(Handover::Promote(learner.raft_id));
         }
 
         // Other voters that stop count here: each demotion raises the share of those that stay.
         let is_dispensable = |voter: &&Peer| {
-            let others = || voters().filter(|other| other.raft_id != voter.raft_id);
+            let others = || self.voters().filter(|other| other.raft_id != voter.raft_id);
             let healthy = others().filter(|other| self.is_healthy(other)).count();
             voter.raft_id != self.own && healthy >= enough && healthy * 2 > others().count()
         };
-        let voter = voters().filter(stops).find(is_dispensable)?;
+        let voter = self.voters().filter(stops).find(is_dispensable)?;
         Some(Handover::Demote(voter.raft_id))
     }
 
     /// The former voters that have caught up, and need not wait for `server_stabilization_time`.
     pub fn returned(&self, has_been_voter: impl Fn(RaftId) -> bool) -> Vec<Peer> {
-        let waits = |peer: &&Peer| !peer.is_voter && !self.stable.contains(&peer.raft_id);
+        let waits = |peer: &&Peer| !self.stable.contains(&peer.raft_id);
         let is_back = |peer: &&Peer| has_been_voter(peer.raft_id) && self.is_healthy(peer);
-        self.peers
-            .iter()
-            .filter(waits)
-            .filter(is_back)
-            .cloned()
-            .collect()
+        let waiting = self.learners().filter(waits);
+        waiting.filter(is_back).cloned().collect()
     }
 
     /// Makes the `stopping` servers unfit for a promotion. While one of them votes, no other voter

@@ -27,6 +27,14 @@ impl View {
         self.alive().any(|server| server.raft_id == raft_id)
     }
 
+    pub(super) fn voters(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.iter().filter(|peer| peer.is_voter)
+    }
+
+    pub(super) fn learners(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.iter().filter(|peer| !peer.is_voter)
+    }
+
     fn peer(&self, raft_id: RaftId) -> Option<&Peer> {
         self.peers.iter().find(|peer| peer.raft_id == raft_id)
     }
@@ -35,13 +43,12 @@ impl View {
 /// Promotes a healthy learner at once if a voter is leaving and too few would stay. Otherwise a
 /// rolling restart that is faster than `server_stabilization_time` would use up the voters.
 pub(super) fn relief(view: &View) -> Option<Duty> {
-    let voters = || view.peers.iter().filter(|peer| peer.is_voter);
-    let leaving = voters().filter(|peer| is_leaving_but_responsive(view, peer));
-    let leaving = leaving.count();
-    let mut learners = view.peers.iter().filter(|peer| !peer.is_voter);
-    let learner =
-        learners.find(|peer| view.is_healthy(peer) && !view.removed.contains(&peer.raft_id))?;
-    (leaving > 0 && voters().count() - leaving < TOLERANT).then_some(Duty::Promote(learner.raft_id))
+    let leaves = |peer: &&Peer| is_leaving_but_responsive(view, peer);
+    let leaving = view.voters().filter(leaves).count();
+    let is_fit = |peer: &&Peer| view.is_healthy(peer) && !view.removed.contains(&peer.raft_id);
+    let learner = view.learners().find(is_fit)?;
+    let staying = view.voters().count() - leaving;
+    (leaving > 0 && staying < TOLERANT).then_some(Duty::Promote(learner.raft_id))
 }
 
 /// Finds a peer to remove because it has left, it has been replaced, or an operator requested its
@@ -74,11 +81,7 @@ pub(super) fn removal(view: &View) -> Option<Duty> {
 /// Returns whether a majority of the other voters is alive, so that they can commit the removal of
 /// `without` and keep a quorum. Voters for which `counts` is true also count as alive.
 fn keeps_quorum(view: &View, without: &Peer, counts: impl Fn(&Peer) -> bool) -> bool {
-    let rest = || {
-        view.peers
-            .iter()
-            .filter(|peer| peer.is_voter && peer.raft_id != without.raft_id)
-    };
+    let rest = || view.voters().filter(|peer| peer.raft_id != without.raft_id);
     let is_there = |peer: &&Peer| view.is_alive(peer.raft_id) || counts(peer);
     rest().filter(is_there).count() * 2 > rest().count()
 }
@@ -142,9 +145,8 @@ pub(super) fn addition(view: &View) -> Option<Duty> {
 /// quorum at 2. With an even number, the promotion comes first: going from 4 voters to 5 keeps the
 /// quorum at 3. The promotion also comes first if `min_quorum` forbids the removal.
 pub(super) fn succession(view: &View) -> Option<Duty> {
-    let peers = || view.peers.iter();
     let is_ready = |peer: &&Peer| view.stable.contains(&peer.raft_id) && view.is_healthy(peer);
-    let learner = peers().filter(|peer| !peer.is_voter).find(is_ready);
+    let learner = view.learners().find(is_ready);
     dead_learner(view)
         .or_else(|| dead_voter(view, learner.is_some()))
         .map(|raft_id| Duty::Remove {
@@ -155,21 +157,20 @@ pub(super) fn succession(view: &View) -> Option<Duty> {
 }
 
 fn dead_learner(view: &View) -> Option<RaftId> {
-    let mut learners = view.peers.iter().filter(|peer| !peer.is_voter);
     let is_dead = |peer: &&Peer| view.config.cleanup_dead_servers && is_dead(view, peer);
-    learners.find(is_dead).map(|peer| peer.raft_id)
+    view.learners().find(is_dead).map(|peer| peer.raft_id)
 }
 
 fn dead_voter(view: &View, has_successor: bool) -> Option<RaftId> {
-    let voters = || view.peers.iter().filter(|peer| peer.is_voter);
-    let count = voters().count();
+    let count = view.voters().count();
     let is_odd = count % 2 == 1;
     let is_spare = view.expected.map_or(!is_odd, |expected| count > expected);
     let is_wanted = u64::try_from(count).is_ok_and(|count| count <= view.config.min_quorum);
     let may_go =
         view.config.cleanup_dead_servers && !is_wanted && (is_spare || (is_odd && has_successor));
-    let alive = voters().filter(|peer| !is_dead(view, peer)).count();
-    let dead = voters().find(|peer| is_dead(view, peer) && keeps_quorum(view, peer, |_| false))?;
+    let alive = view.voters().filter(|peer| !is_dead(view, peer)).count();
+    let is_dispensable = |peer: &&Peer| is_dead(view, peer) && keeps_quorum(view, peer, |_| false);
+    let dead = view.voters().find(is_dispensable)?;
     (may_go && alive * 2 > count).then_some(dead.raft_id)
 }
 

@@ -27,12 +27,12 @@ impl Zones {
         let Some(most) = counts.iter().flatten().max() else {
             return view.duty();
         };
-        let is_ready = |peer: &&Peer| !peer.is_voter && view.stable.contains(&peer.raft_id);
+        let is_ready = |peer: &&Peer| view.stable.contains(&peer.raft_id);
         let rank = |spare: &Peer| {
             let beside = self.voters_beside(view, spare).unwrap_or(usize::MAX);
             (beside, spare.raft_id)
         };
-        let best = view.peers.iter().filter(is_ready).map(rank).min();
+        let best = view.learners().filter(is_ready).map(rank).min();
         let needed = best.filter(|&(beside, _)| {
             let improves = !counts.contains(&None) && beside < most - 1;
             // The promotion comes first in an exchange, and one exchange ends before the next.
@@ -50,15 +50,14 @@ impl Zones {
     /// The voter to make a spare, if there are too many: one of the fullest zone, but not the
     /// leader. All voters must have been healthy for a while, so that the rest keeps a quorum.
     pub fn surplus(&self, view: &View) -> Option<RaftId> {
-        let voters = || view.peers.iter().filter(|it| it.is_voter);
         let is_settled =
             |it: &Peer| view.stable.contains(&it.raft_id) && self.of.contains_key(&it.raft_id);
-        if voters().count() <= self.wanted(view.config.min_quorum, view.expected)
-            || !voters().all(is_settled)
+        if view.voters().count() <= self.wanted(view.config.min_quorum, view.expected)
+            || !view.voters().all(is_settled)
         {
             return None;
         }
-        let others = voters().filter(|it| it.raft_id != view.own);
+        let others = view.voters().filter(|it| it.raft_id != view.own);
         let fullest = others.max_by_key(|voter| self.voters_beside(view, voter))?;
         Some(fullest.raft_id)
     }
@@ -94,16 +93,11 @@ impl Zones {
     /// How many live voters the server's zone has; `None` if it has no zone.
     pub(super) fn voters_beside(&self, view: &View, server: &Peer) -> Option<usize> {
         let zone = self.of.get(&server.raft_id)?;
-        Some(
-            live_voters(view)
-                .filter(|it| self.of.get(&it.raft_id) == Some(zone))
-                .count(),
-        )
+        let is_beside = |voter: &&Peer| self.of.get(&voter.raft_id) == Some(zone);
+        Some(live_voters(view).filter(is_beside).count())
     }
 }
 
 fn live_voters(view: &View) -> impl Iterator<Item = &Peer> {
-    view.peers
-        .iter()
-        .filter(|it| it.is_voter && !is_dead(view, it))
+    view.voters().filter(|it| !is_dead(view, it))
 }
