@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quorate_api::backups::BackupAvailability;
-use quorate_autojoin::why::{Facts, LostCluster, Stall, unbound_warning};
+use quorate_autojoin::why::{Facts, Stall, unbound_warning};
 use quorate_base::host::lock;
 use quorate_base::types::Member;
 use quorate_gossip::members::{alive, alive_servers, holder};
@@ -39,7 +39,7 @@ pub(super) fn add_facts(facts: &mut Facts, components: &Components, raft: &Raft,
             let bound = components.gossip.local_addr();
             facts.unbound = unbound_warning(bound, listed, &components.host.addresses());
         }
-        facts.lost_cluster = lost_cluster(&members);
+        facts.clients_of_lost_cluster = clients_of_lost_cluster(&members);
         facts.restores_from = components.backups.first_url();
         facts.is_store_empty = *lock(&components.backups.finding) == BackupAvailability::Empty;
     }
@@ -65,16 +65,13 @@ fn listed_clients(components: &Components, members: &[Member]) -> Vec<String> {
     clients.map(|member| member.info.name.to_string()).collect()
 }
 
-/// The cluster of the other members, if none of its servers is alive, and its live clients.
-fn lost_cluster(members: &[Member]) -> Option<LostCluster> {
+/// The live clients of the other members' cluster, if none of its servers is alive.
+fn clients_of_lost_cluster(members: &[Member]) -> Option<Vec<String>> {
     let served: BTreeSet<_> = alive_servers(members)
         .map(|(server, _)| server.info.cluster)
         .collect();
     let mut clusters = members.iter().filter_map(|member| member.info.cluster);
     let cluster = clusters.find(|cluster| !served.contains(&Some(*cluster)))?;
     let clients = alive(members).filter(|member| member.info.cluster == Some(cluster));
-    Some(LostCluster {
-        id: cluster,
-        clients: clients.map(|client| client.info.name.to_string()).collect(),
-    })
+    Some(clients.map(|client| client.info.name.to_string()).collect())
 }

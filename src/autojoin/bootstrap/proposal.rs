@@ -58,11 +58,7 @@ impl Proposal {
     /// node id and with distinct raft ids. The proposer must be one of them, and the round must not
     /// be zero.
     pub fn is_sound(&self) -> bool {
-        let ascending = self
-            .members
-            .iter()
-            .zip(self.members.iter().skip(1))
-            .all(|(a, b)| a.node_id < b.node_id);
+        let ascending = self.members.is_sorted_by(|a, b| a.node_id < b.node_id);
         let raft_ids: BTreeSet<RaftId> = self.members.iter().map(|m| m.raft_id).collect();
         ascending
             && raft_ids.len() == self.members.len()

@@ -37,7 +37,7 @@ pub(super) struct Listing {
     partial: BTreeSet<Address>,
     /// Whether the last lookup returned this agent's own address. Sometimes the agent finds this
     /// out only when it tries to join an address and reaches itself.
-    has_own: bool,
+    pub(super) has_own: bool,
 }
 
 impl Listing {
@@ -50,14 +50,6 @@ impl Listing {
         } else {
             self.partial = addresses;
         }
-    }
-
-    pub(super) const fn note_local(&mut self) {
-        self.has_own = true;
-    }
-
-    pub(super) const fn has_own(&self) -> bool {
-        self.has_own
     }
 
     pub(super) const fn is_complete(&self) -> bool {

@@ -102,7 +102,7 @@ impl Source {
     /// Whether the last answer has led to this agent. `None` unless the source calls a provider's API:
     /// a file or a name may rightly list only the other servers.
     pub fn provider_lists_self(&self) -> Option<bool> {
-        (self.cost == Cost::Call).then(|| self.listing.has_own())
+        (self.cost == Cost::Call).then_some(self.listing.has_own)
     }
 
     /// Whether the source was queried, and its addresses were tried, at least once.
@@ -111,7 +111,7 @@ impl Source {
             Activity::Resolving { attempt } | Activity::Joining { attempt } => attempt > 1,
             Activity::Sleeping { .. } | Activity::Ended(_) => true,
             Activity::Idle => {
-                let has_listed = self.listing.is_complete() || self.listing.has_own();
+                let has_listed = self.listing.is_complete() || self.listing.has_own;
                 has_listed || self.last_failure.is_some() || self.was_put_off
             }
         }

@@ -287,17 +287,11 @@ impl Table {
     /// # Errors
     /// A single-line message if the latest probe failed, or if the server has not responded yet.
     pub fn reason(&self, server: RaftId) -> Result<Readiness, String> {
-        match self.row(server).map(|row| &row.history) {
-            Some(History {
-                failure: Some((why, _)),
-                ..
-            }) => Err(why.error.clone()),
-            Some(History {
-                reason: Some(readiness),
-                ..
-            }) => Ok(readiness.clone()),
-            _ => Err("the server has not answered yet".to_owned()),
+        if let Some(error) = self.failure(server) {
+            return Err(error);
         }
+        let reported = self.row(server).and_then(|row| row.history.reason.clone());
+        reported.ok_or_else(|| "the server has not answered yet".to_owned())
     }
 
     /// The error of the latest probe of `server`, if it failed.

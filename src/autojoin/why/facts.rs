@@ -109,7 +109,8 @@ pub struct Facts {
     pub unbound: Option<Warning>,
     /// The names of the clients among the join addresses.
     pub listed_clients: Vec<String>,
-    pub lost_cluster: Option<LostCluster>,
+    /// Set if a cluster has no live server: the clients that still belong to it.
+    pub clients_of_lost_cluster: Option<Vec<String>>,
     /// Whether no live server is in a cluster.
     pub servers_are_blank: bool,
     /// The URL at which this server looks for a backup to restore.
@@ -147,13 +148,6 @@ pub struct LookupNotes {
     pub auto_query: Option<String>,
     /// The machines that were seen starting or stopped, each with a command that leaves it out, if there is one.
     pub awaited: BTreeMap<String, Option<String>>,
-}
-
-/// A cluster that has no live server, and the clients that still belong to it.
-#[derive(Debug, Clone)]
-pub struct LostCluster {
-    pub id: ClusterId,
-    pub clients: Vec<String>,
 }
 
 /// Log entries that have waited for seconds, although heartbeats are answered.

@@ -18,7 +18,7 @@ pub mod testing;
 mod tests;
 mod words;
 
-pub use facts::{Awaited, Facts, LookupNotes, LostCluster, ProbedServer, Stall};
+pub use facts::{Awaited, Facts, LookupNotes, ProbedServer, Stall};
 pub use finding::{Finding, Problem};
 pub use loopback::{loopback_warning, unbound_warning};
 pub use report::Report;

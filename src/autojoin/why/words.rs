@@ -52,12 +52,8 @@ pub(super) fn with_silent_sources(mut readiness: Readiness, asked: &[&Source]) -
         _ => source.name.clone(),
     };
     if let Some(least) = asked.iter().filter_map(|source| step_of(source)).min() {
-        readiness.line = format!(
-            "{}; no answer for {} s or more from {}",
-            readiness.line,
-            least.as_secs(),
-            short_list(silent.map(subject))
-        );
+        let (seconds, from) = (least.as_secs(), short_list(silent.map(subject)));
+        readiness = readiness.and(&format!("no answer for {seconds} s or more from {from}"));
     }
     let is_new = |name: &String| !readiness.missing.contains(name);
     let news: Vec<String> = names.into_iter().filter(is_new).collect();

@@ -86,7 +86,7 @@ impl Engine {
             return;
         };
         if let (Some(source), false) = (self.source_mut(id), own.is_empty()) {
-            source.listing.note_local();
+            source.listing.has_own = true;
         }
         let (count, only_self) = (reached.len(), !own.is_empty());
         self.contacts.note(reached, own);
@@ -135,7 +135,7 @@ impl Engine {
         };
         let reason = failure.reason;
         source.last_failure = Some(reason);
-        let lists_self = source.listing.has_own();
+        let lists_self = source.listing.has_own;
         let ended = match failure.retry {
             Retry::Never => Some(Ended::Misconfigured),
             Retry::Backoff | Retry::Soon | Retry::After(_) => {
@@ -172,7 +172,7 @@ impl Engine {
         if source.polls && !is_limited {
             policy.interval = policy.interval.min(backoff::POLL_DELAY);
         }
-        let is_soon = retry == Retry::Soon && (!is_limited || source.listing.has_own());
+        let is_soon = retry == Retry::Soon && (!is_limited || source.listing.has_own);
         let window = if is_soon && source.take_fast_retry(attempt) {
             backoff::fast_retry(&policy, attempt)
         } else if is_limited {

@@ -143,14 +143,12 @@ fn not_added(mut state: Readiness, facts: &Facts) -> Problem {
     if let Some(problem) = Problem::of_warning(Reason::NotAllowed, code, facts) {
         return problem;
     }
-    let Some(lost) = &facts.lost_cluster else {
+    let Some(clients) = &facts.clients_of_lost_cluster else {
         return Problem::new(state);
     };
-    if !lost.clients.is_empty() {
-        state = state.and(&format!(
-            "clients that belong to it: {}",
-            short_list(&lost.clients)
-        ));
+    if !clients.is_empty() {
+        let clients = short_list(clients);
+        state = state.and(&format!("clients that belong to it: {clients}"));
     }
     let replace = "Start a server that has the cluster's data. If all are lost for good, run `quorate \
         operator raft recover` on this server.";
