@@ -12,6 +12,7 @@ use quorate_base::host::lock;
 use quorate_base::telemetry::rfc3339;
 use quorate_base::tls::make::certificate_pem;
 use quorate_base::tls::sha256;
+use quorate_base::types::duration::millis;
 use quorate_base::types::{JoinTokenText, join_with};
 use quorate_raft::Freshness;
 use quorate_state::enrolment::{
@@ -223,11 +224,9 @@ impl Issuer {
     }
 
     fn nodes(&self) -> Value {
-        let (state, cas, policy) = (
-            self.raft.shared_state(),
-            self.server_cas(),
-            self.policy.current(),
-        );
+        let state = self.raft.shared_state();
+        let cas = self.server_cas();
+        let policy = self.policy.current();
         let show = |record: &Record| {
             let rights = policy.rule_set.most_rights(&state, record);
             let (name, contact) = (record.name.as_str(), state.contact(record.name.as_str()));
@@ -403,7 +402,7 @@ fn join_token(
         ));
     }
     Ok(JoinToken {
-        expires_ms: now_ms + u64::try_from(ttl.as_millis()).unwrap_or_default(),
+        expires_ms: now_ms + millis(ttl),
         uses,
         name: name.to_lowercase(),
         is_prefix,

@@ -248,12 +248,8 @@ impl Issuer {
         }
         // A stranger must not be able to fill the log with refusals.
         if let Err(reason) = state.enrolment().without(replaced).check(admission) {
-            return Err(remedy::refuse(
-                &Refusal::Stored(reason),
-                request,
-                caller,
-                &policy,
-            ));
+            let stored = Refusal::Stored(reason);
+            return Err(remedy::refuse(&stored, request, caller, &policy));
         }
         replacement.server_cas = self.server_cas();
         let earlier = state.contact(request.name.as_str());

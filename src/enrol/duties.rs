@@ -79,19 +79,13 @@ impl Issuer {
 
     /// The warning that this server lacks the plug-in of a rule.
     pub(super) fn plugin_warning(&self) -> Option<Warning> {
-        self.policy
-            .current()
-            .rules
-            .token_groups
-            .iter()
-            .find_map(|inventory| {
-                let Warning { line, advice } = lock(&inventory.plugin_fault).clone()?;
-                let group = &inventory.rule.group;
-                Some(Warning::new(
-                    format!("this server cannot list the machines of the group {group}: {line}"),
-                    advice,
-                ))
-            })
+        let policy = self.policy.current();
+        policy.rules.token_groups.iter().find_map(|inventory| {
+            let Warning { line, advice } = lock(&inventory.plugin_fault).clone()?;
+            let group = &inventory.rule.group;
+            let line = format!("this server cannot list the machines of the group {group}: {line}");
+            Some(Warning::new(line, advice))
+        })
     }
 
     /// Makes all clients ask, within a second or so, whether they should renew and what they may do.

@@ -326,10 +326,8 @@ impl Client {
     ) -> io::Result<()> {
         let Applicant { own, key, .. } = applicant;
         let signature = key.sign(&message::signed_text(&channel.challenge));
-        let (encrypt, config) = (
-            &self.config.enrolment.auto_encrypt,
-            &self.config.enrolment.auto_config,
-        );
+        let encrypt = &self.config.enrolment.auto_encrypt;
+        let config = &self.config.enrolment.auto_config;
         let request = Request {
             name: own.name.clone(),
             node_id: own.node_id,

@@ -14,6 +14,7 @@ use quorate_base::acl::{ApiCaller, Authorizer, Kind, Object, Secret};
 use quorate_base::host::{Clock, LogLimiter, lock};
 use quorate_base::log::{debug, info, warn};
 use quorate_base::tls::{self, Channel, NodeCertificate, Tls};
+use quorate_base::types::duration::millis;
 use quorate_base::types::{Announcement, ClusterId, ErrorKind, RaftId, Warning};
 use quorate_directory::Directory;
 use quorate_gossip::Gossip;
@@ -206,13 +207,8 @@ impl Issuer {
 
     /// How long a new certificate is valid.
     pub(super) fn lifetime_ms(&self) -> u64 {
-        let lifetime = self
-            .policy
-            .of_files()
-            .settings
-            .secure_join
-            .certificate_ttl();
-        lifetime.as_millis().try_into().unwrap_or_default()
+        let files = self.policy.of_files();
+        millis(files.settings.secure_join.certificate_ttl())
     }
 
     /// Whether a client on this host has asked to enrol before the bootstrap. It has no gossip key

@@ -145,10 +145,8 @@ impl Joiner {
         if !self.proves(Occasion::BeforeJoin, false) {
             return Ok(());
         }
-        match self
-            .enrol(self.client.server_ports(targets), Purpose::Join)
-            .await
-        {
+        let servers = self.client.server_ports(targets);
+        match self.enrol(servers, Purpose::Join).await {
             Err(failure) if self.stored.gets_keys() => Err(failure),
             _ => Ok(()),
         }
@@ -164,10 +162,8 @@ impl Joiner {
             return Ok(false);
         }
         let _turn = self.turn.lock().await;
-        match self
-            .enrol(self.client.server_ports(targets), Purpose::Join)
-            .await
-        {
+        let servers = self.client.server_ports(targets);
+        match self.enrol(servers, Purpose::Join).await {
             Err(failure) if failure.reason == Reason::Credentials => Err(failure),
             enrolled => Ok(enrolled.is_ok()),
         }

@@ -30,12 +30,8 @@ impl Client {
     /// which may be set later through the API.
     pub async fn try_proof(&self) -> Result<Option<String>, JoinFailure> {
         let no_token = |error: &str| JoinFailure::local(error).with_remedy(NO_TOKEN);
-        if self
-            .join_token()
-            .await
-            .map_err(|error| no_token(&error))?
-            .is_some()
-        {
+        let token = self.join_token().await.map_err(|error| no_token(&error))?;
+        if token.is_some() {
             return Ok(Some("a join token".to_owned()));
         }
         let proof = self.proof(&rand::random()).await;

@@ -23,12 +23,8 @@ impl RuleSet {
     fn rights_of(&self, state: &State, record: &Record) -> Option<NodeRights> {
         if record.method == Method::JoinToken {
             // A join token is deleted once it is spent, so the state keeps its grants for the node.
-            return Some(
-                state
-                    .granted(record.name.as_str())
-                    .cloned()
-                    .unwrap_or_default(),
-            );
+            let granted = state.granted(record.name.as_str());
+            return Some(granted.cloned().unwrap_or_default());
         }
         Some(self.of(&record.method)?.rights.clone())
     }

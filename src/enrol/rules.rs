@@ -172,12 +172,9 @@ impl Rules {
                 .replace("${node}", name);
             let verdict = claims.matches(&selector);
             if verdict != Ok(true) {
+                let why = verdict.err().unwrap_or_else(|| "false".to_owned());
                 return Err(Denial {
-                    detail: format!(
-                        "{selector}: {}",
-                        verdict.err().as_deref().unwrap_or("false")
-                    )
-                    .into(),
+                    detail: format!("{selector}: {why}").into(),
                     ..refused("the JWT fails a claim assertion")
                 });
             }

@@ -137,11 +137,8 @@ impl Issuer {
             ..self.servers_status()
         };
         let (state, own) = (self.raft.shared_state(), self.server_cas());
-        for record in state
-            .enrolment()
-            .records()
-            .filter(|record| !record.is_revoked)
-        {
+        let records = state.enrolment().records();
+        for record in records.filter(|record| !record.is_revoked) {
             let name = record.name.to_string();
             if !self.is_running(&state, record) {
                 status.absent.push(name);

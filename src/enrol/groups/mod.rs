@@ -156,25 +156,17 @@ impl Issuer {
 
     /// All rules, in the order in which they are tried.
     pub(super) fn list_groups(&self) -> Value {
-        let (state, files, counts) = (
-            self.raft.shared_state(),
-            self.policy.of_files(),
-            self.counts(),
-        );
+        let state = self.raft.shared_state();
+        let files = self.policy.of_files();
+        let counts = self.counts();
         let of_file = |rule: &JoinRule| {
             let name = rule.of_token().map_or("", |rule| &rule.group);
             json!(show(name, "file", rule, &counts))
         };
         let stored = state.groups().iter();
         let stored = stored.map(|(name, group)| self.show_stored(name, group, &counts));
-        files
-            .settings
-            .secure_join
-            .rules
-            .iter()
-            .map(of_file)
-            .chain(stored)
-            .collect()
+        let in_files = files.settings.secure_join.rules.iter().map(of_file);
+        in_files.chain(stored).collect()
     }
 
     fn show_stored(&self, name: &str, group: &Group, counts: &Counts) -> Value {

@@ -149,13 +149,8 @@ impl<'a> Link<'a> {
             cluster,
             payload: request.payload,
         });
-        self.waiting.insert(
-            id,
-            Waiter {
-                cluster,
-                reply: request.reply,
-            },
-        );
+        let reply = request.reply;
+        self.waiting.insert(id, Waiter { cluster, reply });
     }
 
     /// Forgets requests whose callers have gone, and tells the peer.

@@ -410,13 +410,8 @@ impl Reads {
                 let bytes = bytes.saturating_mul(ROW_BYTES);
                 let own = workers.clone();
                 let work = move || {
-                    refresh(
-                        &slot,
-                        &selection,
-                        &raft.shared_state(),
-                        filtering.as_ref(),
-                        &own,
-                    )
+                    let state = raft.shared_state();
+                    refresh(&slot, &selection, &state, filtering.as_ref(), &own)
                 };
                 let (index, data) = workers.run_reserving(bytes, work).await?;
                 Ok(Reading {

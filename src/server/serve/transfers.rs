@@ -60,18 +60,14 @@ impl Transfers {
         let stored = Arc::downgrade(&self.0);
         let timer = tokio::spawn(async move {
             tokio::time::sleep(IDLE_TIMEOUT).await;
-            drop(
-                stored
-                    .upgrade()
-                    .and_then(|stored| lock(&stored).remove(&id)),
-            );
+            if let Some(stored) = stored.upgrade() {
+                lock(&stored).remove(&id);
+            }
         });
-        lock(&self.0).insert(
-            id,
-            Transfer {
-                bytes,
-                _timer: AbortOnDropHandle::new(timer),
-            },
-        );
+        let transfer = Transfer {
+            bytes,
+            _timer: AbortOnDropHandle::new(timer),
+        };
+        lock(&self.0).insert(id, transfer);
     }
 }

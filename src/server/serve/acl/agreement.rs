@@ -129,13 +129,8 @@ impl Agreement {
         let mut known = HashMap::new();
         let mut different = Vec::new();
         for (info, policy) in answers.filter_map(|(info, policy)| Some((info, policy?))) {
-            known.insert(
-                info.node_id,
-                Answer {
-                    generation: info.generation,
-                    policy,
-                },
-            );
+            let generation = info.generation;
+            known.insert(info.node_id, Answer { generation, policy });
             different.extend((policy != own.enforced).then(|| ServerPolicy {
                 name: info.name.to_string(),
                 policy,

@@ -70,11 +70,8 @@ impl Limiter {
         };
         let interval = rate.interval();
         let burst = interval.saturating_mul(config.rpc_max_burst);
-        if self.take(
-            Bucket::Client,
-            class_of(request, None),
-            Rate { interval, burst },
-        ) {
+        let class = class_of(request, None);
+        if self.take(Bucket::Client, class, Rate { interval, burst }) {
             return Ok(());
         }
         series::CLIENT_RPC_EXCEEDED.count();
@@ -103,14 +100,10 @@ impl Limiter {
         } else {
             Caller::new(caller.accessor, "")
         };
+        let node = Caller::new("", caller.node);
         for (subject, noun, name, owner) in [
             (Subject::Token, "token", caller.accessor, token),
-            (
-                Subject::Node,
-                "node",
-                caller.node,
-                Caller::new("", caller.node),
-            ),
+            (Subject::Node, "node", caller.node, node),
         ] {
             let rates = state.limits().rates_of(subject, name).unwrap_or_default();
             let per_second = if is_write { rates.writes } else { rates.reads };
@@ -121,14 +114,8 @@ impl Limiter {
                 interval: Duration::from_secs(1) / per_second.get(),
                 burst: CALLER_BURST,
             };
-            if !self.take(
-                Bucket::Caller {
-                    id: owner.id(),
-                    is_write,
-                },
-                class,
-                rate,
-            ) {
+            let id = owner.id();
+            if !self.take(Bucket::Caller { id, is_write }, class, rate) {
                 series::RATE_LIMIT_EXCEEDED.count();
                 let why = format!(
                     "the {noun} {name} may send {per_second} {what}s a second; see `quorate operator limits show`"

@@ -112,13 +112,8 @@ async fn ask_servers(local: &Local, known: &mut Reports) {
             && asked != Some(server.generation)
             && let Some(report) = local.report_of(&server).await
         {
-            known.insert(
-                server.node_id,
-                Answer {
-                    generation: server.generation,
-                    report,
-                },
-            );
+            let generation = server.generation;
+            known.insert(server.node_id, Answer { generation, report });
         }
     }
 }
