@@ -23,6 +23,7 @@ mod explanation;
 mod failures;
 mod files;
 mod granted;
+mod on_drop;
 mod permission;
 mod registering;
 mod rejected;

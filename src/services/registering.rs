@@ -12,6 +12,7 @@ use quorate_base::types::{
 };
 
 use super::files::FileChange;
+use super::on_drop::OnDrop;
 use super::table::{Moment, Origin, Table};
 use super::{Services, run};
 
@@ -319,23 +320,6 @@ impl Services {
             warn!(target: "agent", %error, "failed to persist services and checks");
             ServicesError::Failed(error)
         })
-    }
-}
-
-/// Calls a function when dropped.
-struct OnDrop<F: FnOnce()>(Option<F>);
-
-impl<F: FnOnce()> OnDrop<F> {
-    fn cancel(mut self) {
-        self.0 = None;
-    }
-}
-
-impl<F: FnOnce()> Drop for OnDrop<F> {
-    fn drop(&mut self) {
-        if let Some(action) = self.0.take() {
-            action();
-        }
     }
 }
 

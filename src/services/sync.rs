@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::batch::{Mark, Queue};
 use super::denied::summary;
 use super::explanation::Rejections;
+use super::on_drop::OnDrop;
 use super::retry::{Budgets, Retries};
 use super::table::Table;
 use super::{CatalogFor, Services};
@@ -157,7 +158,8 @@ impl Services {
     )]
     pub(super) async fn synchronise(&self, catalog_for: &CatalogFor) {
         let catalog = catalog_for(ApiCaller::default());
-        let _idle_after = IdleOnDrop(self);
+        // When this task ends, callers that wait for a sync would otherwise wait forever.
+        let _idle_after = OnDrop(Some(|| drop(self.0.progress.send_replace(Progress::IDLE))));
         let mut state = SyncState::default();
         let mut sync_requests = self.0.sync_requests.subscribe();
         let mut compare_requests = self.0.compare_requests.subscribe();
@@ -364,16 +366,6 @@ fn is_of_live_other(entry: &NodeItems, own: Option<NodeId>) -> bool {
     let mut checks = entry.checks.iter().map(|it| &it.check);
     holder.zip(own).is_some_and(|(holder, own)| holder != own)
         && checks.any(|it| it.id == SERF_HEALTH && it.status != Health::Critical)
-}
-
-/// A guard held by the sync task. When the task ends, the guard releases all callers that are
-/// waiting for a catalog sync. Otherwise they would wait forever.
-struct IdleOnDrop<'a>(&'a Services);
-
-impl Drop for IdleOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.0.progress.send_replace(Progress::IDLE);
-    }
 }
 
 /// Returns the next time to compare all local services and checks with the catalog. Larger

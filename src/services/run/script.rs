@@ -3,14 +3,16 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, stream};
 use quorate_base::types::{Health, duration};
 use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
+use tokio_util::io::ReaderStream;
 
 use super::Outcome;
 use super::output::Tail;
+use crate::on_drop::OnDrop;
 
 /// Runs a program to completion. On timeout, kills its whole process group.
 pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Outcome {
@@ -62,47 +64,20 @@ pub(super) async fn finish(
     child: &mut Child,
     tail: &mut Tail,
 ) -> std::io::Result<std::process::ExitStatus> {
-    let mut group = ProcessGroup(child.id());
-    let (mut out, mut err) = (child.stdout.take(), child.stderr.take());
-    let (mut from_out, mut from_err) = ([0; 1024], [0; 1024]);
-    while out.is_some() || err.is_some() {
-        tokio::select! {
-            read = read(&mut out, &mut from_out), if out.is_some() => {
-                match from_out.get(..read).filter(|bytes| !bytes.is_empty()) {
-                    Some(bytes) => tail.push(bytes),
-                    None => out = None,
-                }
-            }
-            read = read(&mut err, &mut from_err), if err.is_some() => {
-                match from_err.get(..read).filter(|bytes| !bytes.is_empty()) {
-                    Some(bytes) => tail.push(bytes),
-                    None => err = None,
-                }
-            }
-        }
-    }
-    let status = child.wait().await?;
-    group.0 = None;
-    Ok(status)
-}
-
-/// Reads from a pipe and returns the number of bytes read. An error, such as a broken pipe, counts
-/// as the end of the stream and returns 0.
-async fn read(from: &mut Option<impl AsyncRead + Unpin>, into: &mut [u8]) -> usize {
-    match from {
-        Some(from) => from.read(into).await.unwrap_or(0),
-        None => 0,
-    }
-}
-
-/// A guard that kills a program's process group when dropped.
-struct ProcessGroup(Option<u32>);
-
-impl Drop for ProcessGroup {
-    fn drop(&mut self) {
-        let id = self.0.and_then(|id| i32::try_from(id).ok());
-        if let Some(group) = id.and_then(Pid::from_raw) {
+    let group = child.id().and_then(|id| i32::try_from(id).ok());
+    let kill = OnDrop(group.and_then(Pid::from_raw).map(|group| {
+        move || {
             let _mostly_nobody_is_left = kill_process_group(group, Signal::KILL);
         }
+    }));
+    let out = stream::iter(child.stdout.take()).flat_map(ReaderStream::new);
+    let err = stream::iter(child.stderr.take()).flat_map(ReaderStream::new);
+    let mut chunks = stream::select(out, err);
+    while let Some(chunk) = chunks.next().await {
+        // An error, such as a broken pipe, counts as the end of that stream.
+        tail.push(&chunk.unwrap_or_default());
     }
+    let status = child.wait().await?;
+    kill.cancel();
+    Ok(status)
 }
