@@ -84,8 +84,8 @@ struct Shared {
     /// Counts requests to write local changes to the catalog. [`Services::synced`] increments the
     /// count to wake the background task that does the writing.
     sync_requests: watch::Sender<u64>,
-    /// Incremented to make the sync task compare all local services and checks with the catalog.
-    compare_requests: watch::Sender<u64>,
+    /// Notified to make the sync task compare all local services and checks with the catalog.
+    compare_requests: watch::Sender<()>,
     progress: watch::Sender<Progress>,
     /// Whether this node is in the catalog.
     is_listed: watch::Sender<bool>,

@@ -53,13 +53,8 @@ impl Services {
                 .map(|(it, _)| it.service.id.clone())
                 .collect();
             let mut of_services = Vec::new();
-            for (
-                ServiceDefinition {
-                    service, checks, ..
-                },
-                caller,
-            ) in services
-            {
+            for (definition, caller) in services {
+                let (service, checks) = (definition.service, definition.checks);
                 if !old_services.remove(&service.id) {
                     overridden.push(FileChange::no_service(&service.id));
                 }

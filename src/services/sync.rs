@@ -146,9 +146,7 @@ impl Services {
     /// Schedules a comparison of all local services and checks with the catalog. Call this after
     /// a change to the cluster's servers or to this node's own data.
     pub fn look_again(&self) {
-        self.0.compare_requests.send_modify(|compare_requests| {
-            *compare_requests = compare_requests.saturating_add(1);
-        });
+        self.0.compare_requests.send_replace(());
     }
 
     /// Synchronises until the future is dropped.

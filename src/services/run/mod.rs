@@ -114,11 +114,7 @@ pub(super) async fn supervise(services: Services, catalog: CatalogFor) {
             running.insert(run, tasks.spawn(task));
         }
         tokio::select! {
-            changed = checks_changed.changed() => {
-                if changed.is_err() {
-                    return std::future::pending().await;
-                }
-            }
+            _services_hold_the_sender = checks_changed.changed() => {}
             Some(ended) = tasks.join_next() => {
                 propagate_panic(ended);
             }
