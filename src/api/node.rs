@@ -14,8 +14,8 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use quorate_autojoin::why::{Report, ServerWord};
 use quorate_base::types::{
-    Announcement, ClusterId, Coordinate, ErrorKind, ListedWarning, Member, MemberStatus, NodeId,
-    RaftId, SessionId,
+    Announcement, Coordinate, ErrorKind, ListedWarning, Member, MemberStatus, NodeId, RaftId,
+    SessionId,
 };
 use quorate_config::{HttpConfig, TelemetryConfig, UiConfig};
 use quorate_gossip::{KeyChange, KeyringReport};
@@ -205,12 +205,14 @@ pub enum PeerName {
     Address(String),
 }
 
-/// A bootstrap attempt that an operator abandoned.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A bootstrap attempt that an operator abandoned: the body of `/v1/operator/bootstrap/abandon`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub struct Abandoned {
     /// The id of the cluster that the abandoned bootstrap attempt would have created.
-    pub cluster: ClusterId,
-    /// The names of the other servers in the abandoned bootstrap attempt.
+    pub cluster: String,
+    /// The names of the other servers in the abandoned bootstrap attempt. They may still be trying
+    /// to complete it.
     pub others: Vec<String>,
     /// Whether this server had already stored raft data during the abandoned bootstrap attempt. If
     /// so, the agent restarts to delete that data.

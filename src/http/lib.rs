@@ -27,7 +27,6 @@ pub use json::agent::{
 pub use json::autopilot::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
 };
-pub use json::operator::AbandonedJson;
 pub use json::why::{SourceJson, WhyJson};
 pub use metrics::Metrics;
 pub use quorate_api::node::{

@@ -1,7 +1,7 @@
 //! `operator bootstrap abandon`: cancels a stuck attempt to bootstrap a cluster.
 
 use bytes::Bytes;
-use quorate_http::AbandonedJson;
+use quorate_http::Abandoned;
 
 use crate::cli::connect::AgentOptions;
 use crate::cli::{Failure, World};
@@ -25,10 +25,10 @@ impl Abandon {
         let client = self.agent.client(&world.env)?;
         let path = "/v1/operator/bootstrap/abandon";
         let response = client.put(path, "", &[], Bytes::new()).await;
-        let abandoned: AbandonedJson = response
+        let abandoned: Abandoned = response
             .and_then(|got| got.json())
             .map_err(Failure::context("Error abandoning the bootstrap"))?;
-        let AbandonedJson {
+        let Abandoned {
             cluster,
             others,
             wipes_raft,

@@ -6,7 +6,6 @@ pub(super) mod autopilot;
 pub(super) mod catalog;
 pub(super) mod catalog_body;
 pub(super) mod content_hash;
-pub(super) mod operator;
 pub(super) mod schema;
 pub(super) mod services;
 pub(super) mod unknown;

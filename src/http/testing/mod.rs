@@ -516,7 +516,7 @@ impl Node for FakeNode {
 
     fn abandon_founding(&self) -> Pending<'_, Abandoned> {
         let abandoned = Abandoned {
-            cluster: ClusterId::new(0xd),
+            cluster: ClusterId::new(0xd).to_string(),
             others: vec!["s2".to_owned(), "s3".to_owned()],
             wipes_raft: true,
         };

@@ -7,7 +7,6 @@ use quorate_api::node::PeerName;
 use quorate_base::acl::{Initiator, Level, Resource};
 
 use crate::json::agent::RaftConfigurationJson;
-use crate::json::operator::AbandonedJson;
 use crate::server::endpoint::Context;
 use crate::server::reply::{HandlerResult, Refusal, Reply};
 use crate::server::request::ApiRequest;
@@ -55,8 +54,7 @@ pub(crate) async fn transfer_leader(context: Context, request: ApiRequest) -> Ha
 
 /// Withdraws this server from a stuck attempt to bootstrap a cluster.
 pub(crate) async fn abandon_founding(context: Context, request: ApiRequest) -> HandlerResult {
-    let abandoned = context.node.abandon_founding().await?;
-    Reply::json(&request.params, &AbandonedJson::from(abandoned))
+    Reply::json(&request.params, &context.node.abandon_founding().await?)
 }
 
 /// GET plans a recovery. PUT carries out the plan whose digest is in `?apply`.

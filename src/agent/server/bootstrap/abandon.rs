@@ -33,7 +33,7 @@ impl BootstrapDriver {
         let written = self.write(&mut ledger_store, next).await;
         written.map_err(|error| NodeError::Failed(chain(&error)))?;
         Ok(Abandoned {
-            cluster: proposal.cluster,
+            cluster: proposal.cluster.to_string(),
             others,
             wipes_raft,
         })
