@@ -10,9 +10,10 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{StringValueParser, TypedValueParser as _};
+use quorate_base::acl::Secret;
 use quorate_base::tls::Caller;
 use quorate_config::parse_switch;
-use quorate_http::{Access, Client, Token};
+use quorate_http::{Access, Client};
 
 use super::Failure;
 
@@ -48,10 +49,10 @@ pub(super) struct AgentOptions {
     #[arg(
         long,
         value_name = "TOKEN",
-        value_parser = StringValueParser::new().map(Token::new),
+        value_parser = StringValueParser::new().map(|text| Secret::from(text.as_str())),
         help = "Token to send with each request [env: QUORATE_HTTP_TOKEN, CONSUL_HTTP_TOKEN]"
     )]
-    token: Option<Token>,
+    token: Option<Secret>,
 
     #[arg(
         long,
@@ -163,7 +164,7 @@ impl AgentOptions {
             wants_tls: switch(env, "HTTP_SSL", false).map_err(fail)?,
             tls: self.tls(env).map_err(fail)?,
             token: self.token(env).map_err(fail)?,
-            login: login.map(|login| Token::new(login.to_owned())),
+            login: login.map(Secret::from),
         };
         if access.address.is_none() && access.token.is_none() && !access.wants_tls {
             access.address = SOCKET_FOLDERS
@@ -194,7 +195,7 @@ impl AgentOptions {
 
     /// Returns the API token. As in Consul, the sources are tried in this order: `-token-file`,
     /// `-token`, then the environment variables `*_HTTP_TOKEN_FILE` and `*_HTTP_TOKEN`.
-    fn token(&self, env: &Environment) -> Result<Option<Token>, String> {
+    fn token(&self, env: &Environment) -> Result<Option<Secret>, String> {
         if let Some(path) = &self.token_file {
             return token_in(path).map(Some);
         }
@@ -204,7 +205,7 @@ impl AgentOptions {
         if let Some(path) = variable(env, "HTTP_TOKEN_FILE") {
             return token_in(Path::new(path)).map(Some);
         }
-        Ok(variable(env, "HTTP_TOKEN").map(|token| Token::new(token.to_owned())))
+        Ok(variable(env, "HTTP_TOKEN").map(Secret::from))
     }
 }
 
@@ -222,7 +223,7 @@ fn only_default(name: &str) -> Result<String, &'static str> {
     }
 }
 
-fn token_in(path: &Path) -> Result<Token, String> {
+fn token_in(path: &Path) -> Result<Secret, String> {
     let fail = |error| format!("token file {}: {error}", path.display());
     let mut bytes = Vec::new();
     let file = File::open(path).map_err(fail)?;
@@ -239,7 +240,7 @@ fn token_in(path: &Path) -> Result<Token, String> {
     if token.is_empty() {
         quorate_http::Seen::note_empty_file();
     }
-    Ok(Token::new(token.to_owned()))
+    Ok(token.into())
 }
 
 /// Reads the environment variable `QUORATE_<name>`, falling back to `CONSUL_<name>`. An empty

@@ -20,7 +20,7 @@ mod ui;
 mod v1;
 
 pub use axum::http::{Request, Response};
-pub use client::{Access, Client, ClientError, Got, Seen, Token, noting_acls, plain_http};
+pub use client::{Access, Client, ClientError, Got, Seen, noting_acls, plain_http};
 pub use json::agent::{
     MemberJson, RaftConfigurationJson, RaftServerJson, SelfConfigJson, SelfJson, VersionJson,
 };

@@ -3,10 +3,10 @@
 
 use std::cell::Cell;
 
+use quorate_base::acl::Secret;
 use quorate_base::types::ErrorKind;
 use reqwest::{Response, StatusCode, Url};
 
-use super::Token;
 use crate::server::endpoint::SOCKET_RIGHTS;
 
 /// The endpoints below `/v1/` that leave out what the caller may not read, instead of refusing.
@@ -86,13 +86,13 @@ pub(super) fn is_list(url: &Url) -> bool {
     lists_keys || LISTS.iter().any(|list| endpoint.starts_with(list))
 }
 
-pub(super) fn note_response(response: &Response, token: Option<&Token>, is_list: bool) {
+pub(super) fn note_response(response: &Response, token: Option<&Secret>, is_list: bool) {
     let headers = response.headers();
     let policy = headers.get("x-consul-default-acl-policy");
     let denies = policy.is_some_and(|policy| policy == "deny");
     let is_answered = [StatusCode::OK, StatusCode::NOT_FOUND].contains(&response.status());
     let mut seen = Seen::so_far();
-    seen.has_token = token.is_some_and(|Token(text)| !matches!(text.as_str(), "" | "anonymous"));
+    seen.has_token = token.is_some_and(|token| !matches!(token.expose(), "" | "anonymous"));
     let socket_rights = headers.get(SOCKET_RIGHTS);
     seen.has_token |= socket_rights.is_some_and(|rights| rights == "all");
     let path = response.url().path();

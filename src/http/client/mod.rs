@@ -10,7 +10,6 @@ mod plain;
 mod stream;
 mod url;
 
-use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +23,7 @@ pub use cause::ClientError;
 use cause::innermost;
 use liveness::Liveness;
 pub use plain::plain_http;
+use quorate_base::acl::Secret;
 use quorate_base::tls;
 pub(super) use url::encode_path;
 
@@ -45,23 +45,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// up to 30 s. Separate probes let the client detect a hung agent much sooner.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// A credential, such as an ACL token, that is sent with each request. `Debug` output redacts it.
-#[derive(Clone)]
-pub struct Token(String);
-
-impl Token {
-    /// Wraps a token.
-    pub const fn new(token: String) -> Self {
-        Self(token)
-    }
-}
-
-impl fmt::Debug for Token {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("****")
-    }
-}
-
 /// The address of an agent, and the credentials for it.
 #[derive(Debug, Clone, Default)]
 pub struct Access {
@@ -73,9 +56,9 @@ pub struct Access {
     /// The trusted CAs and the client certificate.
     pub tls: tls::Caller,
     /// The ACL token, sent as `X-Consul-Token`.
-    pub token: Option<Token>,
+    pub token: Option<Secret>,
     /// HTTP basic auth credentials (`user:password`), for a proxy in front of the agent.
-    pub login: Option<Token>,
+    pub login: Option<Secret>,
 }
 
 /// A client for one agent.
@@ -84,8 +67,8 @@ pub struct Client {
     http: reqwest::Client,
     base: String,
     socket: Option<Arc<Path>>,
-    token: Option<Token>,
-    login: Option<Token>,
+    token: Option<Secret>,
+    login: Option<Secret>,
     liveness: Liveness,
 }
 
@@ -144,7 +127,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Address`] for an invalid address.
-    pub fn new(address: Option<&str>, token: Option<Token>) -> Result<Self, ClientError> {
+    pub fn new(address: Option<&str>, token: Option<Secret>) -> Result<Self, ClientError> {
         Self::with(Access {
             address: address.map(ToOwned::to_owned),
             token,
@@ -350,13 +333,13 @@ impl Client {
         let is_list = method == Method::GET && acls::is_list(&url);
         let request = self.http.request(method, url.clone());
         let mut request = request.timeout(within).body(body);
-        if let Some(Token(token)) = &self.token {
+        if let Some(token) = self.token.as_ref().map(Secret::expose) {
             let mut value = reqwest::header::HeaderValue::from_str(token)
                 .map_err(|_unprintable| ClientError::Token)?;
             value.set_sensitive(true);
             request = request.header("X-Consul-Token", value);
         }
-        if let Some(Token(login)) = &self.login {
+        if let Some(login) = self.login.as_ref().map(Secret::expose) {
             let (user, password) = login.split_once(':').unwrap_or((login, ""));
             request = request.basic_auth(user, Some(password));
         }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::client::path_of;
 use crate::server::request::decode_path;
 use crate::testing::serve_fake;
-use crate::{Client, ClientError, MemberJson, NodeError, Token};
+use crate::{Client, ClientError, MemberJson, NodeError};
 
 /// Longer than anything here takes on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -170,7 +170,7 @@ fn invalid_address_is_explained() {
 
 #[test]
 fn debug_output_hides_token() {
-    let client = Client::new(None, Some(Token::new("secret-token".to_owned()))).unwrap();
+    let client = Client::new(None, Some("secret-token".into())).unwrap();
     assert!(!format!("{client:?}").contains("secret-token"));
 }
 
