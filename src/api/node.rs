@@ -104,6 +104,17 @@ pub enum Consistency {
     Stale,
 }
 
+impl Consistency {
+    /// Its name in a response.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Default => "leader",
+            Self::Consistent => "consistent",
+            Self::Stale => "stale",
+        }
+    }
+}
+
 /// A query with its consistency and blocking options.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Read {

@@ -13,7 +13,6 @@ use super::consul::{Outcome, Reader, loose, text};
 use super::records::{bytes, field};
 use super::report::Report;
 use crate::json::acl::{decode, id_field};
-use crate::server::reply::Refusal;
 
 /// The seconds from the year 1, where Go's time begins, to 1970.
 const SECONDS_TO_1970: i128 = 62_135_596_800;
@@ -70,7 +69,7 @@ fn object(kind: Kind, record: &Value) -> Outcome<Object> {
         }
         body.take("Type");
     }
-    let (mut object, _) = decode(kind, body).map_err(Refusal::into_text)?;
+    let (mut object, _) = decode(kind, body)?;
     match &mut object.body {
         Body::Policy(policy) => policy.rules = AclRules::parse(&policy.text)?.rules.into(),
         Body::Token(token) if token.secret.expose().is_empty() => {

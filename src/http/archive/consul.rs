@@ -17,7 +17,6 @@ use super::records::{self, bytes, field, invalid, json};
 use super::report::Report;
 use crate::json::autopilot::AutopilotConfigJson;
 use crate::json::catalog_body::{check_of, node_of, service_of, session};
-use crate::server::reply::Refusal;
 use crate::v1::coordinate::CoordinateJson;
 
 /// The first byte of Consul's state: a msgpack map with one entry.
@@ -160,7 +159,7 @@ impl Reader {
             .or_insert(serde_json::Value::Null);
         let delay = fields.remove("LockDelay");
         let id = text(record, "ID").parse()?;
-        let mut session = session(Loose::new(body)?, Some(""), id).map_err(Refusal::into_text)?;
+        let mut session = session(Loose::new(body)?, Some(""), id)?;
         let delay = delay.as_ref().and_then(duration::from_json);
         session.lock_delay = delay.unwrap_or(Duration::ZERO);
         let at = self.indexes(record);
@@ -202,8 +201,8 @@ impl Reader {
         if !peer.is_empty() {
             return Err(format!("it belongs to the peer {peer:?}").into());
         }
-        let node = node_of(&mut loose(record)?, "NodeMeta", "", false);
-        let (node, at) = (node.map_err(Refusal::into_text)?, self.indexes(record));
+        let node = node_of(&mut loose(record)?, "NodeMeta", "", false)?;
+        let at = self.indexes(record);
         if self.import.node(&node, at)? {
             self.report.imported("nodes");
         }
@@ -211,7 +210,7 @@ impl Reader {
     }
 
     fn service(&mut self, node: &NodeInfo, record: &Value, name: &str) -> Outcome {
-        let service = service_of(&mut loose(record)?).map_err(Refusal::into_text)?;
+        let service = service_of(&mut loose(record)?)?;
         let at = self.indexes(record);
         self.import.service(node, &service, at);
         self.report.imported("service instances");
@@ -225,7 +224,7 @@ impl Reader {
     fn check(&mut self, node: &NodeInfo, record: &Value, name: &str) -> Outcome {
         let mut body = loose(record)?;
         let status = body.text("Status")?;
-        let (_, mut check) = check_of(&mut body).map_err(Refusal::into_text)?;
+        let (_, mut check) = check_of(&mut body)?;
         check.kind = text(record, "Type");
         // Consul stores any text, and treats an unknown one as neither passing nor critical.
         let is_other = check.set_status(&status).is_err();

@@ -248,7 +248,7 @@ fn serve(
         return at_once(with_allow(endpoint, Reply::empty().into_response()));
     }
     if !endpoint.methods.contains(&method) {
-        let refusal = Refusal::not_allowed(format!("method {method} not allowed"));
+        let refusal = Refusal::not_allowed(&method);
         return at_once(with_allow(endpoint, refusal.into_response()));
     }
     let mut spare = HeaderMap::new();
@@ -384,20 +384,11 @@ fn refuse_enterprise(params: &Params, headers: &HeaderMap) -> Result<(), Refusal
     const NAMESPACE: HeaderName = HeaderName::from_static("x-consul-namespace");
     const PARTITION: HeaderName = HeaderName::from_static("x-consul-partition");
     let features = [
-        (
-            "ns",
-            NAMESPACE,
-            "X-Consul-Namespace",
-            "Namespaces are a Consul Enterprise feature",
-        ),
-        (
-            "partition",
-            PARTITION,
-            "X-Consul-Partition",
-            "Partitions are a Consul Enterprise feature",
-        ),
+        ("ns", NAMESPACE, "X-Consul-Namespace", "Namespaces"),
+        ("partition", PARTITION, "X-Consul-Partition", "Partitions"),
     ];
-    for (name, key, header, why) in features {
+    for (name, key, header, feature) in features {
+        let why = format_args!("{feature} are a Consul Enterprise feature");
         if params.non_empty(name).is_some() {
             let text = format!("Invalid query parameter: {name:?} - {why}");
             return Err(Refusal::bad(text));

@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::http::header::{
     AGE, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, RETRY_AFTER,
 };
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -67,11 +67,6 @@ impl Refusal {
         Self::bad(format!("Request decode failed: {error}"))
     }
 
-    /// The message.
-    pub(crate) fn into_text(self) -> String {
-        self.text
-    }
-
     /// Whether this is a 403 that no token would change.
     pub(crate) fn is_blocked(&self) -> bool {
         self.status == StatusCode::FORBIDDEN && !self.kind.is_refusal()
@@ -93,11 +88,6 @@ impl Refusal {
     /// 401 with a message.
     pub(crate) fn unauthorized(text: impl Into<String>) -> Self {
         Self::new(StatusCode::UNAUTHORIZED, text)
-    }
-
-    /// 401: `disable_coordinates` is set.
-    pub(crate) fn no_coordinates() -> Self {
-        Self::new(StatusCode::UNAUTHORIZED, "Coordinate support disabled")
     }
 
     /// 413 with a custom message.
@@ -135,7 +125,8 @@ impl Refusal {
     }
 
     /// 405. The caller adds the allowed methods.
-    pub(crate) fn not_allowed(text: impl Into<String>) -> Self {
+    pub(crate) fn not_allowed(method: &Method) -> Self {
+        let text = format!("method {method} not allowed");
         Self::new(StatusCode::METHOD_NOT_ALLOWED, text)
     }
 
@@ -398,11 +389,7 @@ impl Reply {
     /// `X-Consul-Index` is never 0. Clients send the value back as `?index` to wait for a change. A
     /// request with `?index=0` returns immediately, so a 0 would make clients busy-loop.
     pub(crate) fn with_freshness<D>(mut self, found: &Reading<D>, asked: Consistency) -> Self {
-        let effective = match asked {
-            Consistency::Default => "leader",
-            Consistency::Consistent => "consistent",
-            Consistency::Stale => "stale",
-        };
+        let effective = asked.as_str();
         let known = if found.known_leader { "true" } else { "false" };
         self.headers.extend([
             (X_CONSUL_INDEX, found.index.max(1).into()),

@@ -121,8 +121,7 @@ impl Page {
             return None;
         }
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
-            let text = format!("method {} not allowed", request.method());
-            return Some(Refusal::not_allowed(text).into_response());
+            return Some(Refusal::not_allowed(request.method()).into_response());
         }
         Some(if is_below {
             self.document(request, path)

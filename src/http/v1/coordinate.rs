@@ -79,8 +79,8 @@ pub(super) fn own(context: &Context) -> Option<serde_json::Value> {
 }
 
 fn check_enabled(context: &Context) -> Result<(), Refusal> {
-    let own = context.node.coordinate();
-    own.map(drop).ok_or_else(Refusal::no_coordinates)
+    let own = context.node.coordinate().map(drop);
+    own.ok_or_else(|| Refusal::unauthorized("Coordinate support disabled"))
 }
 
 /// Lists the servers' network coordinates, grouped by datacenter. The own servers have their LAN

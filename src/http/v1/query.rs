@@ -64,10 +64,7 @@ pub(crate) async fn one(context: Context, request: ApiRequest) -> HandlerResult 
             let reply = Reply::json(&request.params, &[to_json(first(&found)?)])?;
             Ok(reply.with_freshness(&found.reading, request.params.consistency()?))
         }
-        (_, Some((_, "execute" | "explain"))) => Err(Refusal::not_allowed(format!(
-            "method {} not allowed",
-            request.method
-        ))),
+        (_, Some((_, "execute" | "explain"))) => Err(Refusal::not_allowed(&request.method)),
         (&Method::DELETE, _) => change(&context, PreparedWrite::Delete(id)).await,
         _ => {
             let mut query = definition(&request).await?;
@@ -181,16 +178,11 @@ fn body<const N: usize>(
     consistency: Consistency,
     fields: [(&'static str, Value); N],
 ) -> BTreeMap<&'static str, Value> {
-    let level = match consistency {
-        Consistency::Default => "leader",
-        Consistency::Consistent => "consistent",
-        Consistency::Stale => "stale",
-    };
     let mut body = BTreeMap::from(fields);
     body.extend([
         ("Index", json!(1)),
         ("KnownLeader", json!(reading.known_leader)),
-        ("ConsistencyLevel", json!(level)),
+        ("ConsistencyLevel", json!(consistency.as_str())),
     ]);
     body
 }

@@ -14,9 +14,7 @@ const SCHEMA: &str = r#"{"type":"object","properties":{"name":{"type":"string","
 
 async fn permit(context: &Context) -> Result<(), Refusal> {
     context.acls()?;
-    context
-        .enforce(|authorizer| authorizer.require(Resource::Acl, Level::Read, ""))
-        .await
+    context.require(Resource::Acl, Level::Read).await
 }
 
 fn describe(template: &Template) -> Value {
