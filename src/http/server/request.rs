@@ -32,53 +32,37 @@ const JITTER_DIVISOR: u32 = 16;
 /// Timeout for receiving a request body. This is enough for 512 KiB at 17 KiB/s.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The defaults for parameters that a request omits.
-#[derive(Debug, Clone, Copy)]
-struct Defaults {
-    /// How long a blocking query waits.
-    wait: Duration,
-    /// The largest allowed `?wait`. Longer values are clamped to it, and jitter is added
-    /// afterwards.
-    wait_max: Duration,
-    /// If set, any server may answer a read, provided that it has heard from the leader within this
-    /// time. With `None`, reads go to the leader.
-    max_stale: Option<Duration>,
-}
-
-impl Defaults {
-    /// Returns the defaults for the endpoint at `path`. `discovery_max_stale` applies only to the
-    /// catalog and health endpoints.
-    fn new(config: &HttpConfig, path: &str) -> Self {
-        let is_discovery = path.starts_with("/v1/catalog/") || path.starts_with("/v1/health/");
-        let stale = config.discovery_max_stale;
-        Self {
-            wait: config.default_wait,
-            wait_max: config.max_wait,
-            max_stale: (is_discovery && !stale.is_zero()).then_some(stale),
-        }
-    }
-}
-
 /// The parameters of a URL's query string, in the order that the client sent them.
 #[derive(Debug, Clone)]
 pub(crate) struct Params {
     pairs: Vec<(String, String)>,
     encoded: String,
-    defaults: Defaults,
+    /// How long a blocking query waits without `?wait`.
+    default_wait: Duration,
+    /// The largest allowed `?wait`. Longer values are clamped to it, and jitter is added
+    /// afterwards.
+    max_wait: Duration,
+    /// If set, any server may answer a read, provided that it has heard from the leader within this
+    /// time. With `None`, reads go to the leader.
+    discovery_max_stale: Option<Duration>,
 }
 
 impl Params {
     /// Parses the query string. Invalid percent-escapes are passed through where possible.
     ///
-    /// `config` has the defaults for parameters that the request omits, such as `?wait`. Some
-    /// defaults apply only to certain endpoints, so this needs the endpoint's `path`.
+    /// `config` has the defaults for parameters that the request omits, such as `?wait`. Its
+    /// `discovery_max_stale` applies only if `path` is a catalog or health endpoint.
     pub(crate) fn new(uri: &Uri, config: &HttpConfig, path: &str) -> Self {
         let encoded = uri.query().unwrap_or_default();
         let pairs = form_urlencoded::parse(encoded.as_bytes());
+        let is_discovery = path.starts_with("/v1/catalog/") || path.starts_with("/v1/health/");
+        let stale = config.discovery_max_stale;
         Self {
             pairs: pairs.into_owned().collect(),
             encoded: encoded.to_owned(),
-            defaults: Defaults::new(config, path),
+            default_wait: config.default_wait,
+            max_wait: config.max_wait,
+            discovery_max_stale: (is_discovery && !stale.is_zero()).then_some(stale),
         }
     }
 
@@ -87,7 +71,7 @@ impl Params {
     fn default_max_stale(&self) -> Option<Duration> {
         const MODES: [&str; 5] = ["stale", "consistent", "leader", "cached", "max_stale"];
         let is_explicit = MODES.iter().any(|mode| self.has(mode));
-        self.defaults.max_stale.filter(|_| !is_explicit)
+        self.discovery_max_stale.filter(|_| !is_explicit)
     }
 
     /// The first value of a parameter. A parameter without a value, such as `?stale`, yields `""`.
@@ -145,6 +129,15 @@ impl Params {
         age.transpose().map_err(Refusal::bad)
     }
 
+    /// A parameter that is `true` or `false`. Without a value it is on.
+    pub(crate) fn flag(&self, name: &str) -> Result<bool, Refusal> {
+        match self.value(name) {
+            None | Some("false") => Ok(false),
+            Some("" | "true") => Ok(true),
+            Some(other) => Err(Refusal::bad(format!("Invalid {name} value {other:?}"))),
+        }
+    }
+
     /// The numeric value of a parameter, if it is present.
     pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, Refusal> {
         let Some(text) = self.value(name) else {
@@ -181,15 +174,15 @@ impl Params {
     /// jitter, from none at 0.0 to the maximum at 1.0.
     pub(crate) fn wait(&self, random: f64) -> Result<Duration, Refusal> {
         let wait = match self.non_empty("wait") {
-            None => self.defaults.wait,
+            None => self.default_wait,
             Some(text) => duration::parse(text).ok_or_else(|| Refusal::bad("Invalid wait time"))?,
         };
         let wait = if wait.is_zero() {
-            self.defaults.wait
+            self.default_wait
         } else {
             wait
         };
-        let wait = wait.min(self.defaults.wait_max);
+        let wait = wait.min(self.max_wait);
         let jitter = (wait / JITTER_DIVISOR).mul_f64(random.clamp(0.0, 1.0));
         Ok(wait.saturating_add(jitter))
     }

@@ -76,16 +76,9 @@ pub(crate) async fn forget_gone(context: Context, request: ApiRequest) -> Handle
 
 pub(crate) async fn revoke(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("node name")?.to_owned();
-    let is_set = |flag| match request.params.value(flag) {
-        None | Some("false") => Ok(false),
-        Some("" | "true") => Ok(true),
-        Some(other) => Err(Refusal::bad(format!("Invalid {flag} value {other:?}"))),
-    };
-    let operation = match (
-        is_set("free-name")?,
-        is_set("free-machine")?,
-        is_set("force")?,
-    ) {
+    let free_name = request.params.flag("free-name")?;
+    let free_machine = request.params.flag("free-machine")?;
+    let operation = match (free_name, free_machine, request.params.flag("force")?) {
         (false, false, false) => Operation::Revoke(name),
         (true, false, false) => Operation::FreeName(name),
         (false, true, false) => Operation::FreeMachine(name),

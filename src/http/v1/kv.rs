@@ -213,14 +213,11 @@ fn lock(params: &Params) -> Result<Option<Lock>, Refusal> {
         let text = format!("Conflicting flags: {}", params.sorted());
         return Err(Refusal::bad(text));
     }
-    let Some(name) = ["acquire", "release"]
-        .into_iter()
-        .find(|name| params.has(name))
-    else {
-        return Ok(None);
+    let (text, is_release) = match (params.value("acquire"), params.value("release")) {
+        (Some(text), _) => (text, false),
+        (None, Some(text)) => (text, true),
+        (None, None) => return Ok(None),
     };
-    let text = params.value(name).unwrap_or_default();
-    let is_release = name == "release";
     match text.parse() {
         Ok(session) => Ok(Some((session, is_release))),
         // A malformed id becomes the all-zero id, which holds no lock.

@@ -80,13 +80,13 @@ async fn save(context: Context, request: ApiRequest) -> HandlerResult {
 async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
     // The leader checks each step, but the upload must not fill the disk before that.
     context.confirm(Resource::Acl, Level::Write).await?;
-    let last = match request.params.value("acls") {
-        None | Some("false") => RestoreStep::Commit,
-        Some("" | "true") => RestoreStep::Finish {
+    let last = if request.params.flag("acls")? {
+        RestoreStep::Finish {
             takes_acls: true,
             is_secondary: false,
-        },
-        Some(other) => return Err(Refusal::bad(format!("Invalid acls value {other:?}"))),
+        }
+    } else {
+        RestoreStep::Commit
     };
     // Run one restore at a time, because each needs disk space and memory.
     let guard = Arc::clone(&context.restoring).lock_owned().await;
