@@ -2,6 +2,7 @@
 
 use axum::http::Method;
 use futures_util::future::BoxFuture;
+use quorate_api::enrolment::Operation;
 use quorate_base::acl::Kind::{AuthMethod, BindingRule, Policy, Role, Token};
 use quorate_base::acl::Level::{Read, Write};
 use quorate_base::acl::Resource;
@@ -75,24 +76,14 @@ pub(crate) struct Unsupported {
 const GET: &[Method] = &[Method::GET];
 const PUT: &[Method] = &[Method::PUT];
 const POST: &[Method] = &[Method::POST];
+const DELETE: &[Method] = &[Method::DELETE];
+const GET_PUT: &[Method] = &[Method::GET, Method::PUT];
 const OBJECT: &[Method] = &[Method::GET, Method::PUT, Method::DELETE];
 
 const HANDLER: Permission = Permission::Handler;
 const AGENT_READ: Permission = Local(Resource::Agent, Read);
 const AGENT_WRITE: Permission = Local(Resource::Agent, Write);
 const OPERATOR_READ: Permission = Local(Resource::Operator, Read);
-
-const fn unsupported(
-    name: &'static str,
-    harmless: &'static [&'static str],
-    why: &'static str,
-) -> Unsupported {
-    Unsupported {
-        name,
-        harmless,
-        why,
-    }
-}
 
 /// Every endpoint.
 pub(crate) const ENDPOINTS: &[Endpoint] = &[
@@ -128,18 +119,15 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     .own_node(),
     local("/v1/agent/monitor", GET, AGENT_READ, &telemetry::monitor).own_node(),
     local("/debug/pprof/", GET, OPERATOR_READ, &profile::serve),
-    cluster(
-        "/v1/snapshot",
-        &[Method::GET, Method::PUT],
-        Servers,
-        &snapshot::serve,
-    ),
+    cluster("/v1/snapshot", GET_PUT, Servers, &snapshot::serve),
     local("/v1/agent/members", GET, HANDLER, &agent::members)
         .own_node()
-        .refusing(&[
+        .refusing(&[Unsupported {
+            name: "segment",
             // Consul's command `members` sends `_all`.
-            unsupported("segment", &["", "_all"], "there are no network segments"),
-        ]),
+            harmless: &["", "_all"],
+            why: "there are no network segments",
+        }]),
     local("/v1/agent/join/", PUT, HANDLER, &agent::join),
     local("/v1/agent/leave", PUT, AGENT_WRITE, &agent::leave).own_node(),
     local("/v1/agent/force-leave/", PUT, HANDLER, &agent::force_leave),
@@ -188,20 +176,20 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     local("/v1/operator/usage", GET, Servers, &usage::usage),
     local("/v1/agent/connect/ca/roots", GET, Open, &enrolment::roots),
     cluster("/v1/connect/ca/roots", GET, Open, &enrolment::roots),
-    cluster("/v1/secure-join/status", GET, Servers, &enrolment::status),
+    cluster("/v1/secure-join/status", GET, Servers, &Operation::Status),
     cluster(
         "/v1/secure-join/forget-gone",
         PUT,
         Servers,
-        &enrolment::forget_gone,
+        &Operation::ForgetGone,
     ),
     cluster(
         "/v1/secure-join/confirm-review",
         PUT,
         Servers,
-        &enrolment::confirm_review,
+        &Operation::ConfirmReview,
     ),
-    cluster("/v1/secure-join/groups", GET, Servers, &enrolment::groups),
+    cluster("/v1/secure-join/groups", GET, Servers, &Operation::Groups),
     cluster(
         "/v1/secure-join/group/",
         &[Method::PUT, Method::DELETE],
@@ -209,30 +197,24 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         &enrolment::group,
     )
     .vital(Always),
-    cluster("/v1/secure-join/nodes", GET, Servers, &enrolment::nodes),
-    cluster(
-        "/v1/secure-join/node/",
-        &[Method::DELETE],
-        Servers,
-        &enrolment::forget,
-    )
-    .vital(Always),
+    cluster("/v1/secure-join/nodes", GET, Servers, &Operation::Nodes),
+    cluster("/v1/secure-join/node/", DELETE, Servers, &enrolment::forget).vital(Always),
     cluster("/v1/secure-join/revoke/", PUT, Servers, &enrolment::revoke).vital(Always),
     cluster(
         "/v1/secure-join/rotate-ca",
         PUT,
         Servers,
-        &enrolment::rotate_ca,
+        &Operation::RotateCa,
     ),
     cluster(
         "/v1/secure-join/tokens",
-        &[Method::GET, Method::PUT],
+        GET_PUT,
         Servers,
         &enrolment::tokens,
     ),
     cluster(
         "/v1/secure-join/token/",
-        &[Method::DELETE],
+        DELETE,
         Servers,
         &enrolment::delete_token,
     )
@@ -266,17 +248,11 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         Servers,
         &query::all,
     ),
-    cluster(
-        "/v1/query/",
-        &[Method::GET, Method::PUT, Method::DELETE],
-        Servers,
-        &query::one,
-    )
-    .refusing(&[unsupported(
-        "connect",
-        &["", "false"],
-        "there is no service mesh",
-    )]),
+    cluster("/v1/query/", OBJECT, Servers, &query::one).refusing(&[Unsupported {
+        name: "connect",
+        harmless: &["", "false"],
+        why: "there is no service mesh",
+    }]),
     cluster(
         "/v1/acl/",
         &[Method::GET, Method::PUT, Method::POST, Method::DELETE],
@@ -332,13 +308,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         &acl::templates::preview,
     ),
     local("/v1/agent/token/", PUT, AGENT_WRITE, &acl::set_agent_token),
-    cluster(
-        "/v1/kv/",
-        &[Method::GET, Method::PUT, Method::DELETE],
-        Servers,
-        &kv::serve,
-    )
-    .vital(WritesWith(&["release", "recurse"])),
+    cluster("/v1/kv/", OBJECT, Servers, &kv::serve).vital(WritesWith(&["release", "recurse"])),
     local(
         "/v1/operator/keyring",
         &[Method::GET, Method::POST, Method::PUT, Method::DELETE],
@@ -354,21 +324,21 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     .vital(Always),
     cluster(
         "/v1/operator/raft/peer",
-        &[Method::DELETE],
+        DELETE,
         Servers,
         &operator::remove_peer,
     )
     .vital(Always),
     cluster(
         "/v1/operator/raft/transfer-leader",
-        &[Method::POST],
+        POST,
         Servers,
         &operator::transfer_leader,
     )
     .vital(Always),
     cluster(
         "/v1/operator/autopilot/configuration",
-        &[Method::GET, Method::PUT],
+        GET_PUT,
         Servers,
         &autopilot::configuration,
     )
@@ -387,17 +357,11 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         &autopilot::state,
     )
     .vital(Always),
-    cluster(
-        "/v1/operator/limits",
-        &[Method::GET, Method::PUT],
-        Servers,
-        &limits::limits,
-    )
-    .vital(Always),
+    cluster("/v1/operator/limits", GET_PUT, Servers, &limits::limits).vital(Always),
     cluster("/v1/operator/backups", GET, Servers, &operator::backups),
     local(
         "/v1/operator/backups/stored",
-        &[Method::GET, Method::PUT],
+        GET_PUT,
         HANDLER,
         &operator::stored_backups,
     ),
@@ -414,7 +378,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     .vital(Always),
     local(
         "/v1/operator/raft/recover",
-        &[Method::GET, Method::PUT],
+        GET_PUT,
         AGENT_WRITE,
         &operator::recover,
     )

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use axum::http::Method;
+use futures_util::future::BoxFuture;
 use quorate_api::enrolment::Operation;
 use quorate_base::acl::NodeRights;
 use quorate_base::types::{Loose, LooseError};
 use serde_json::Value;
 
 use crate::server::endpoint::Context;
+use crate::server::endpoints::Handler;
 use crate::server::reply::{HandlerResult, Refusal, Reply};
 use crate::server::request::ApiRequest;
 
@@ -19,6 +21,14 @@ const ROOTS_INTERVAL: Duration = Duration::from_secs(30);
 
 async fn run(context: &Context, request: &ApiRequest, operation: Operation) -> HandlerResult {
     Reply::json(&request.params, &context.node.enrolment(operation).await?)
+}
+
+/// An operation that needs nothing from the request is its own handler.
+impl Handler for Operation {
+    fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult> {
+        let operation = self.clone();
+        Box::pin(async move { run(&context, &request, operation).await })
+    }
 }
 
 /// Lists the node CAs. Clients of Consul's service mesh do not start until there is one.
@@ -39,22 +49,6 @@ pub(crate) async fn roots(context: Context, request: ApiRequest) -> HandlerResul
     }
 }
 
-pub(crate) async fn rotate_ca(context: Context, request: ApiRequest) -> HandlerResult {
-    run(&context, &request, Operation::RotateCa).await
-}
-
-pub(crate) async fn confirm_review(context: Context, request: ApiRequest) -> HandlerResult {
-    run(&context, &request, Operation::ConfirmReview).await
-}
-
-pub(crate) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
-    run(&context, &request, Operation::Nodes).await
-}
-
-pub(crate) async fn groups(context: Context, request: ApiRequest) -> HandlerResult {
-    run(&context, &request, Operation::Groups).await
-}
-
 /// Changes a group, or deletes it. Only the leader can check a change.
 pub(crate) async fn group(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("group name")?.to_owned();
@@ -64,14 +58,6 @@ pub(crate) async fn group(context: Context, request: ApiRequest) -> HandlerResul
     let edit = request.read_json().await?.to_string();
     let operation = Operation::Admit(name, edit.as_str().into());
     run(&context, &request, operation).await
-}
-
-pub(crate) async fn status(context: Context, request: ApiRequest) -> HandlerResult {
-    run(&context, &request, Operation::Status).await
-}
-
-pub(crate) async fn forget_gone(context: Context, request: ApiRequest) -> HandlerResult {
-    run(&context, &request, Operation::ForgetGone).await
 }
 
 pub(crate) async fn revoke(context: Context, request: ApiRequest) -> HandlerResult {
