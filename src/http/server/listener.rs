@@ -20,7 +20,7 @@ const PLAINTEXT_REJECTION: &[u8] =
 #[derive(Debug)]
 pub struct Listener {
     socket: Socket,
-    tls: Option<Tls>,
+    pub(super) tls: Option<Tls>,
 }
 
 #[derive(Debug)]
@@ -43,29 +43,24 @@ pub(crate) struct Connection {
 
 impl From<TcpListener> for Listener {
     fn from(listener: TcpListener) -> Self {
-        Self {
-            socket: Socket::Tcp(listener),
-            tls: None,
-        }
+        Self::new(Socket::Tcp(listener))
     }
 }
 
 impl From<UnixListener> for Listener {
     fn from(listener: UnixListener) -> Self {
-        Self {
-            socket: Socket::Unix(listener),
-            tls: None,
-        }
+        Self::new(Socket::Unix(listener))
     }
 }
 
 impl Listener {
+    const fn new(socket: Socket) -> Self {
+        Self { socket, tls: None }
+    }
+
     /// The socket in the data directory, on which root needs no token.
     pub const fn for_administrators(listener: UnixListener) -> Self {
-        Self {
-            socket: Socket::Administrators(listener),
-            tls: None,
-        }
+        Self::new(Socket::Administrators(listener))
     }
 
     /// Enables TLS. Each new connection uses the most recently loaded certificates.
@@ -75,11 +70,6 @@ impl Listener {
             tls: Some(tls),
             ..self
         }
-    }
-
-    /// The TLS configuration, if TLS is enabled.
-    pub(crate) const fn tls(&self) -> Option<&Tls> {
-        self.tls.as_ref()
     }
 
     /// Accepts the next connection, and returns the client's address. Cancel safe.

@@ -181,7 +181,7 @@ impl Api {
             let Some(slot) = slot else { continue };
             let accepted = self.count(slot, origin);
             let has_to_end = accepted.spare.map(|_| spares.add());
-            let (api, tls) = (self.clone(), listener.tls().cloned());
+            let (api, tls) = (self.clone(), listener.tls.clone());
             connections.spawn(async move {
                 tokio::select! {
                     () = api.serve_connection(connection, tls, &accepted) => {}

@@ -10,8 +10,7 @@ use std::sync::LazyLock;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, LOCATION,
-    REFERRER_POLICY,
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, ETAG, IF_NONE_MATCH, LOCATION, REFERRER_POLICY,
 };
 use axum::http::{HeaderValue, Method, Response, StatusCode};
 use base64::Engine as _;
@@ -168,24 +167,18 @@ impl Page {
             .headers()
             .get(IF_NONE_MATCH)
             .is_some_and(|known| known.as_bytes() == tag.as_bytes());
-        let mut response = Response::new(if is_known {
-            Body::empty()
+        let (status, body) = if is_known {
+            (StatusCode::NOT_MODIFIED, Body::empty())
         } else {
-            Body::from(document)
-        });
-        if is_known {
-            *response.status_mut() = StatusCode::NOT_MODIFIED;
-        }
-        let headers = response.headers_mut();
-        let html = HeaderValue::from_static("text/html; charset=utf-8");
-        headers.insert(CONTENT_TYPE, html);
-        headers.insert(CONTENT_SECURITY_POLICY, TEMPLATE.policy.clone());
-        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-        headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
-        if let Ok(tag) = HeaderValue::from_str(&tag) {
-            headers.insert(ETAG, tag);
-        }
-        response
+            (StatusCode::OK, Body::from(document))
+        };
+        Reply::stream("text/html; charset=utf-8", body)
+            .with_status(status)
+            .with_header(CONTENT_SECURITY_POLICY, Some(TEMPLATE.policy.clone()))
+            .with_header(CACHE_CONTROL, "no-cache".parse().ok())
+            .with_header(REFERRER_POLICY, "no-referrer".parse().ok())
+            .with_header(ETAG, tag.parse().ok())
+            .into_response()
     }
 }
 
