@@ -41,6 +41,11 @@ impl Fields {
         }
     }
 
+    /// Leaves an empty list out.
+    fn list<T, V: Into<Value>>(self, name: &str, items: &[T], show: impl Fn(&T) -> V) -> Self {
+        self.optional(name, items.iter().map(show).collect::<Value>())
+    }
+
     fn links(self, links: &Links) -> Self {
         let link = |it: &Link| json!({"ID": it.id, "Name": it.name});
         let scoped =
@@ -55,23 +60,11 @@ impl Fields {
                 .put("TemplateName", &*it.template);
             fields.optional("TemplateVariables", variables(&it.name)).0
         };
-        self.optional(
-            "Policies",
-            links.policies.iter().map(link).collect::<Value>(),
-        )
-        .optional("Roles", links.roles.iter().map(link).collect::<Value>())
-        .optional(
-            "ServiceIdentities",
-            links.services.iter().map(service).collect::<Value>(),
-        )
-        .optional(
-            "NodeIdentities",
-            links.nodes.iter().map(node).collect::<Value>(),
-        )
-        .optional(
-            "TemplatedPolicies",
-            links.templates.iter().map(templated).collect::<Value>(),
-        )
+        self.list("Policies", &links.policies, link)
+            .list("Roles", &links.roles, link)
+            .list("ServiceIdentities", &links.services, service)
+            .list("NodeIdentities", &links.nodes, node)
+            .list("TemplatedPolicies", &links.templates, templated)
     }
 }
 

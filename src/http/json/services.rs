@@ -12,7 +12,6 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::json::catalog::CheckJson;
-use crate::json::content_hash::content_hash;
 use crate::json::schema::{self, CONNECT, PROXY};
 
 /// A service.
@@ -37,7 +36,7 @@ pub(crate) struct AgentServiceJson {
     weights: Weights,
     enable_tag_override: bool,
     #[serde(skip_serializing_if = "String::is_empty")]
-    content_hash: String,
+    pub(crate) content_hash: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     proxy: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,14 +67,6 @@ impl AgentServiceJson {
             datacenter: datacenter.to_owned(),
             locality: service.locality.clone(),
         }
-    }
-
-    /// Fills in the `ContentHash` field. Also returns the hash, so that the caller can send it in a
-    /// response header.
-    pub(crate) fn hashed(mut self, service: &Service) -> (Self, String) {
-        let hash = content_hash(service);
-        self.content_hash.clone_from(&hash);
-        (self, hash)
     }
 }
 

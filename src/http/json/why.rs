@@ -322,20 +322,15 @@ impl WhyJson {
 
 impl From<ServerWord> for ServerWhyJson {
     fn from(server: ServerWord) -> Self {
-        let (readiness, error) = match server.readiness {
-            Ok(readiness) => (Some(readiness), String::new()),
-            Err(error) => (None, error),
-        };
-        let code = readiness
-            .as_ref()
-            .map(|readiness| readiness.reason.code().to_owned());
-        let (line, missing) =
-            readiness.map_or_default(|readiness| (readiness.line, readiness.missing));
+        let error = server.readiness.as_ref().err().cloned().unwrap_or_default();
+        let readiness = server.readiness.ok();
+        let (code, line, missing) =
+            readiness.map_or_default(|it| (it.reason.code(), it.line, it.missing));
         Self {
             node: server.name,
             id: server.node_id.to_string(),
             address: server.address.to_string(),
-            code: code.unwrap_or_default(),
+            code: code.to_owned(),
             line,
             missing,
             error,

@@ -15,6 +15,7 @@ use quorate_services::{Services, ServicesError};
 use quorate_state::ServiceEntry;
 use quorate_state::limits::Rule;
 
+use crate::json::content_hash::content_hash;
 use crate::json::schema::{self, PROXY};
 use crate::json::services::AgentServiceJson;
 use crate::listing;
@@ -57,21 +58,14 @@ fields! {
 /// Returns one service. With `?hash`, blocks until the service's content hash differs from that
 /// value.
 pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
-    let datacenter = context.own.datacenter.clone();
-    let services = context.services();
-    let known = request.params.non_empty("hash").map(str::to_owned);
-    let look = || {
-        let service = services.service(&request.rest)?;
-        Some(AgentServiceJson::new(&service, datacenter.as_str()).hashed(&service))
-    };
-    if let Some(known) = known {
+    if let Some(known) = request.params.non_empty("hash") {
         permitted(&context, &request.rest, Level::Read).await?;
         let wait = request.params.wait(request.random)?;
+        let services = context.services();
         let mut changes = services.changes();
-        let other = async {
-            while look().is_some_and(|(_, hash)| hash == known) && changes.changed().await.is_ok() {
-            }
-        };
+        let hash = || services.service(&request.rest).map(|it| content_hash(&it));
+        let other =
+            async { while hash().as_deref() == Some(known) && changes.changed().await.is_ok() {} };
         // On timeout, respond with the unchanged service.
         let waiting = tokio::time::timeout(wait, other);
         drop(context.unless_stopping(waiting).await?);
@@ -79,8 +73,9 @@ pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerRes
     let found = permitted(&context, &request.rest, Level::Read).await?;
     let unknown = || Refusal::not_found(format!("unknown service ID: {}", request.rest));
     let found = found.ok_or_else(unknown)?;
-    let (service, hash) = AgentServiceJson::new(&found, datacenter.as_str()).hashed(&found);
-    Ok(Reply::json(&request.params, &service)?.with_content_hash(&hash))
+    let mut shown = AgentServiceJson::new(&found, context.own.datacenter.as_str());
+    shown.content_hash = content_hash(&found);
+    Ok(Reply::json(&request.params, &shown)?.with_content_hash(&shown.content_hash))
 }
 
 /// Registers the service in the body.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_api::{Options, Usage, query};
-use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::listing;
 use crate::server::endpoint::Context;
@@ -18,19 +18,6 @@ const MESH_KINDS: [&str; 5] = [
     "mesh-gateway",
     "terminating-gateway",
 ];
-
-/// The node and service counts of one datacenter, in Consul's format.
-#[derive(Debug, Default, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct UsageJson {
-    nodes: usize,
-    services: usize,
-    service_instances: usize,
-    connect_service_instances: BTreeMap<&'static str, usize>,
-    /// The number of service instances, not counting the cluster's own servers or service mesh
-    /// components.
-    billable_service_instances: usize,
-}
 
 /// Counts services and their instances; with `?global`, in every datacenter.
 ///
@@ -53,7 +40,7 @@ pub(crate) async fn usage(context: Context, request: ApiRequest) -> HandlerResul
         usage.insert(other.name, count(found.value()?));
     }
     // Consul repeats these headers in the body, with the age in nanoseconds.
-    let body = serde_json::json!({
+    let body = json!({
         "Usage": usage,
         "Index": own.reading.index,
         "KnownLeader": own.reading.known_leader,
@@ -63,23 +50,25 @@ pub(crate) async fn usage(context: Context, request: ApiRequest) -> HandlerResul
     Ok(reply.with_freshness(&own.reading, options.consistency))
 }
 
-fn count(counted: &Usage) -> UsageJson {
+/// The node and service counts of one datacenter, in Consul's format.
+fn count(counted: &Usage) -> Value {
     let names: BTreeSet<&String> = counted.instances.keys().map(|(name, _)| name).collect();
-    let mut usage = UsageJson {
-        nodes: counted.nodes,
-        services: names.len(),
-        service_instances: counted.instances.values().sum(),
-        ..UsageJson::default()
-    };
-    let by_kind = &mut usage.connect_service_instances;
-    by_kind.extend(MESH_KINDS.map(|kind| (kind, 0)));
+    let mut by_kind = BTreeMap::from(MESH_KINDS.map(|kind| (kind, 0_usize)));
+    // These are all instances except the cluster's own servers and those of a service mesh.
+    let mut billable = 0_usize;
     for ((name, kind), instances) in &counted.instances {
         if let Some(count) = by_kind.get_mut(kind.as_str()) {
             *count += instances;
         } else if name != "consul" {
-            usage.billable_service_instances += instances;
+            billable += instances;
         }
     }
     by_kind.insert("connect-native", counted.native);
-    usage
+    json!({
+        "Nodes": counted.nodes,
+        "Services": names.len(),
+        "ServiceInstances": counted.instances.values().sum::<usize>(),
+        "ConnectServiceInstances": by_kind,
+        "BillableServiceInstances": billable,
+    })
 }
