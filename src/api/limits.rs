@@ -139,15 +139,10 @@ impl Report {
             hide(Resource::Node, &mut it.node);
         }
         for it in &mut self.rates {
-            let is_token = it.subject == Subject::Token;
-            hide(
-                if is_token {
-                    Resource::Acl
-                } else {
-                    Resource::Node
-                },
-                &mut it.name,
-            );
+            match it.subject {
+                Subject::Token => hide(Resource::Acl, &mut it.name),
+                Subject::Node => hide(Resource::Node, &mut it.name),
+            }
         }
     }
 }

@@ -10,6 +10,7 @@ use quorate_base::host::lock;
 use quorate_base::types::bytes::format;
 use quorate_base::types::encoded_len;
 use quorate_state::acl::View;
+use quorate_state::limits::budget::Form;
 use quorate_state::{AclObjects, Answer, Applied, PreparedAnswer, State, memory_of, memory_up_to};
 use tokio::sync::OnceCell;
 
@@ -81,7 +82,7 @@ impl Selected {
         old: Option<&Arc<Self>>,
     ) -> Result<Arc<Self>, NodeError> {
         let replaced = old.and_then(|it| it.reservation.get());
-        let reserve = |bytes| workers.reserve_result(bytes, replaced);
+        let reserve = |bytes| workers.reserve_as(Form::Result, bytes, replaced);
         // Half of the default quota. An operator who raises the quota raises this limit with it.
         let most = (workers.memory() / 8).max(state.limits().quota.unwrap_or_default() / 2);
         let rows = selection.rows_copied(state, authorizer, most / ROW_BYTES + 1);

@@ -220,16 +220,8 @@ impl Workers {
         self.reserve_as(Form::Response, bytes, None)
     }
 
-    /// Like [`Self::reserve`] for a computed result, which may take the place of an older one.
-    pub(super) fn reserve_result(
-        &self,
-        bytes: usize,
-        replaced: Option<&Reservation>,
-    ) -> Result<Reservation, NodeError> {
-        self.reserve_as(Form::Result, bytes, replaced)
-    }
-
-    fn reserve_as(
+    /// Like [`Self::reserve`] for a value of any form, which may take the place of an older one.
+    pub(super) fn reserve_as(
         &self,
         form: Form,
         bytes: usize,

@@ -65,15 +65,12 @@ fn symbol(rest: &str) -> Option<(Token, &str)> {
 /// Reads a double-quoted string. A backslash escapes the next character.
 fn quoted(rest: &str) -> Result<(Token, &str), FilterError> {
     let mut text = String::new();
-    let mut chars = rest.char_indices().skip(1);
-    while let Some((at, c)) = chars.next() {
+    let mut chars = rest.get(1..).unwrap_or_default().chars();
+    while let Some(c) = chars.next() {
         match c {
-            '"' => {
-                let after = rest.get(at + 1..).unwrap_or_default();
-                return Ok((Token::Quoted(text), after));
-            }
+            '"' => return Ok((Token::Quoted(text), chars.as_str())),
             '\\' => {
-                let (_, escaped) = chars.next().ok_or(FilterError::Open)?;
+                let escaped = chars.next().ok_or(FilterError::Open)?;
                 // Only quotes and backslashes are unescaped; other escapes are preserved for
                 // regular expressions.
                 if !matches!(escaped, '"' | '\\') {
@@ -95,10 +92,7 @@ fn raw(rest: &str) -> Result<(Token, &str), FilterError> {
 
 fn bare(rest: &str) -> Result<(Token, &str), FilterError> {
     let is_end = |c: char| c.is_whitespace() || "()[]=!\"`'".contains(c);
-    let (text, after) = match rest.find(is_end) {
-        Some(at) => rest.split_at_checked(at).unwrap_or((rest, "")),
-        None => (rest, ""),
-    };
+    let (text, after) = rest.split_at(rest.find(is_end).unwrap_or(rest.len()));
     if text.is_empty() {
         let found = rest.chars().next().map_or_default(String::from);
         return Err(FilterError::Unexpected {
