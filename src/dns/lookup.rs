@@ -210,18 +210,15 @@ impl Responder {
     ) -> Result<Records, ResponseCode> {
         let mut instances = instances.into_iter().peekable();
         instances.peek().ok_or(ResponseCode::NXDomain)?;
-        let limit = self.settings.a_record_limit;
-        let max_answers = if limit > 0 && question.kind != RecordType::SRV {
-            question.max_answers.min(limit)
-        } else {
-            question.max_answers
-        };
-        let question = Question {
-            ttl: seconds(ttl),
-            max_answers,
-            ..*question
-        };
-        Ok(records::of_service(instances, &question))
+        let mut question = *question;
+        question.ttl = seconds(ttl);
+        if question.kind == RecordType::SRV {
+            return Ok(records::targets(instances, &question));
+        }
+        if self.settings.a_record_limit > 0 {
+            question.max_answers = question.max_answers.min(self.settings.a_record_limit);
+        }
+        Ok(records::addresses(instances, &question))
     }
 
     /// Selects the service instances for a DNS response: those that are healthy and have the port.

@@ -75,8 +75,7 @@ impl Ports {
         let Some(port) = settings.port else {
             return Ok(ports);
         };
-        for domain in [Some(&settings.domain), settings.alt_domain.as_ref()] {
-            let Some(domain) = domain else { continue };
+        for domain in std::iter::once(&settings.domain).chain(&settings.alt_domain) {
             let zone = Zone::new(domain, datacenter).ok_or_else(|| DnsError::Names {
                 domain: domain.clone(),
                 datacenter: datacenter.clone(),

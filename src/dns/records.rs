@@ -148,24 +148,12 @@ pub(super) fn ttl(times: &BTreeMap<String, Duration>, service: &str) -> Duration
     best.map_or(Duration::ZERO, |(_, time)| time)
 }
 
-/// The records of a service.
-pub(super) fn of_service<'a>(
-    instances: impl Iterator<Item = &'a Instance>,
-    question: &Question<'_>,
-) -> Records {
-    if question.kind == RecordType::SRV {
-        targets(instances, question)
-    } else {
-        addresses(instances, question)
-    }
-}
-
 /// Builds one A or AAAA record for each distinct IP address among the service instances.
 ///
 /// An instance may have a host name instead of an IP address. Such an instance needs a CNAME, and
 /// DNS forbids other records next to a CNAME. The instance is therefore used only if there are no
 /// address records.
-fn addresses<'a>(
+pub(super) fn addresses<'a>(
     instances: impl Iterator<Item = &'a Instance>,
     question: &Question<'_>,
 ) -> Records {
@@ -200,7 +188,10 @@ fn addresses<'a>(
 
 /// Builds one SRV record for each distinct combination of node, address and port. Also adds address
 /// records for the SRV targets.
-fn targets<'a>(instances: impl Iterator<Item = &'a Instance>, question: &Question<'_>) -> Records {
+pub(super) fn targets<'a>(
+    instances: impl Iterator<Item = &'a Instance>,
+    question: &Question<'_>,
+) -> Records {
     let mut records = Records::default();
     let (mut seen, mut named) = (HashSet::new(), HashSet::new());
     for instance in instances {
