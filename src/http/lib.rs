@@ -21,9 +21,7 @@ mod v1;
 
 pub use axum::http::{Request, Response};
 pub use client::{Access, Client, ClientError, Got, Seen, noting_acls, plain_http};
-pub use json::agent::{
-    MemberJson, RaftConfigurationJson, RaftServerJson, SelfConfigJson, SelfJson, VersionJson,
-};
+pub use json::agent::{MemberJson, RaftConfigurationJson, RaftServerJson, SelfJson};
 pub use json::autopilot::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
 };

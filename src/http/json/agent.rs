@@ -190,16 +190,15 @@ fn with_consul_keys(mut settings: Value, info: &Announcement) -> Value {
 }
 
 /// The response of `/v1/agent/version`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VersionJson {
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct VersionJson {
     /// The revision of the source code. Always empty.
     #[serde(rename = "SHA")]
     pub sha: String,
     /// A fixed date, to keep builds reproducible.
-    #[serde(rename = "BuildDate")]
     pub build_date: String,
     /// Version of the program.
-    #[serde(rename = "HumanVersion")]
     pub human_version: String,
     /// The FIPS 140 mode of the build; empty if there is none.
     #[serde(rename = "FIPS")]

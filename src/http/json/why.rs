@@ -284,19 +284,15 @@ impl WhyJson {
     pub(crate) fn hide_callers(&mut self) {
         const LINE: &str = ListedWarning::CALLERS_HIDDEN;
         let code = WarningCode::StateFilledBy.as_str();
-        for warning in self
-            .warnings
-            .iter_mut()
-            .filter(|warning| warning.code == code)
-        {
-            LINE.clone_into(&mut warning.line);
+        for warning in &mut self.warnings {
+            if warning.code == code {
+                LINE.clone_into(&mut warning.line);
+            }
         }
-        for finding in self
-            .findings
-            .iter_mut()
-            .filter(|finding| finding.code == code)
-        {
-            LINE.clone_into(&mut finding.line);
+        for finding in &mut self.findings {
+            if finding.code == code {
+                LINE.clone_into(&mut finding.line);
+            }
         }
     }
 

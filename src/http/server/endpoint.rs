@@ -261,7 +261,7 @@ fn serve(
                 .is_administrator
                 .then(|| if sender.is_anonymous() { "node" } else { "all" });
             let (head, body) = request.into_parts();
-            let mut request = ApiRequest::new(&head, body, rest, params, rand::random());
+            let mut request = ApiRequest::new(&head, body, rest, params);
             // The response reuses the request's header map, and hyper recycles that for the next
             // request. This saves the largest allocation. A blocking query frees its map instead.
             if !request.params.has("index") {

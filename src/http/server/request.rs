@@ -241,13 +241,7 @@ pub(crate) struct ApiRequest {
 impl ApiRequest {
     /// Wraps a request for a handler. `rest` is the decoded path after the endpoint's prefix, such
     /// as `a/b` for `/v1/kv/a/b`.
-    pub(crate) fn new(
-        parts: &Parts,
-        body: Body,
-        rest: String,
-        params: Params,
-        random: f64,
-    ) -> Self {
+    pub(crate) fn new(parts: &Parts, body: Body, rest: String, params: Params) -> Self {
         let accept = parts.headers.get(header::ACCEPT);
         Self {
             method: parts.method.clone(),
@@ -255,7 +249,7 @@ impl ApiRequest {
             cleaned_rest: None,
             report: Report::default(),
             params,
-            random,
+            random: rand::random(),
             accept: accept.and_then(|value| value.to_str().ok()).map(Box::from),
             accepts_gzip: super::compression::accepts_gzip(&parts.headers),
             body: Mutex::new(body),
