@@ -71,6 +71,11 @@ impl AgentNode {
         self.components.access.identify(&self.caller)
     }
 
+    /// This node with the caller's present token, so that a download uses one token throughout.
+    fn identified(&self) -> Self {
+        Self::new(Arc::clone(&self.components), self.caller())
+    }
+
     /// Whether ACLs have hidden something from a DNS lookup that began before the agent had a token,
     /// as during its enrolment. Such a result would deny that a name exists.
     fn has_missed_token(
@@ -288,7 +293,7 @@ impl Node for AgentNode {
     }
 
     fn save_backup(&self) -> Pending<'_, String> {
-        store::save(Arc::clone(&self.components), self.caller()).boxed()
+        store::save(self.identified()).boxed()
     }
 
     fn enrolment(&self, operation: Operation) -> Pending<'_, serde_json::Value> {
@@ -398,7 +403,7 @@ impl Node for AgentNode {
     }
 
     fn save_snapshot(&self, consistency: Consistency) -> Pending<'_, SnapshotDownload> {
-        snapshot::save(Arc::clone(&self.components), self.caller(), consistency).boxed()
+        snapshot::save(self.identified(), consistency).boxed()
     }
 
     fn stream_keys(
@@ -406,8 +411,7 @@ impl Node for AgentNode {
         prefix: String,
         consistency: Consistency,
     ) -> Pending<'_, Option<StreamedKeys<Chunks>>> {
-        let components = Arc::clone(&self.components);
-        snapshot::stream_keys(components, self.caller(), prefix, consistency).boxed()
+        snapshot::stream_keys(self.identified(), prefix, consistency).boxed()
     }
 
     fn state_counts(&self) -> Vec<(&'static str, usize)> {

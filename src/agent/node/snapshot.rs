@@ -2,7 +2,6 @@
 //! as the client reads them.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,29 +14,24 @@ use quorate_server::protocol::call;
 use quorate_server::protocol::wan::Part;
 use quorate_state::Query;
 
-use crate::components::Components;
+use super::AgentNode;
 
 /// Timeout for fetching one chunk. The timeout is long because a state that compresses well yields
 /// few chunks, and the server measures the whole state before the first.
 const CHUNK_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Asks a server to take a snapshot.
-pub(crate) async fn save(
-    components: Arc<Components>,
-    caller: ApiCaller,
+pub(super) async fn save(
+    node: AgentNode,
     consistency: Consistency,
 ) -> Result<SnapshotDownload, NodeError> {
-    let (server, id, saved) = components
-        .router
-        .ask_for(caller.clone(), call::save_snapshot(consistency))
-        .await?;
-    Ok((saved, download(components, caller, server, id).await?))
+    let (server, id, saved) = node.ask(call::save_snapshot(consistency)).await?;
+    Ok((saved, download(node, server, id).await?))
 }
 
 /// Asks a server for the keys below a prefix; `None` if an ordinary read has to fetch them.
-pub(crate) async fn stream_keys(
-    components: Arc<Components>,
-    caller: ApiCaller,
+pub(super) async fn stream_keys(
+    node: AgentNode,
     prefix: String,
     consistency: Consistency,
 ) -> Result<Option<StreamedKeys<Chunks>>, NodeError> {
@@ -47,7 +41,7 @@ pub(crate) async fn stream_keys(
         min_index: None,
         wait: Duration::ZERO,
     });
-    let offered = match components.router.ask_for(caller.clone(), call).await {
+    let offered = match node.ask(call).await {
         Err(error) if error.kind() == ErrorKind::TooOld => None,
         offered => offered?,
     };
@@ -56,55 +50,34 @@ pub(crate) async fn stream_keys(
     };
     let (server, id) = offered.source;
     Ok(Some(StreamedKeys {
-        source: download(components, caller, server, id).await?,
+        source: download(node, server, id).await?,
         reading: offered.reading,
         is_filtered: offered.is_filtered,
     }))
 }
 
-async fn download(
-    components: Arc<Components>,
-    caller: ApiCaller,
-    server: SocketAddr,
-    id: u64,
-) -> Result<Chunks, NodeError> {
+async fn download(node: AgentNode, server: SocketAddr, id: u64) -> Result<Chunks, NodeError> {
     // Fetch the first chunk before the HTTP response starts, while an error message can still be
     // returned to the client.
-    let first = fetch(&components, &caller, server, id).await?;
-    let rest = stream::try_unfold(
-        (components, caller),
-        move |(components, caller)| async move {
-            let chunk = fetch(&components, &caller, server, id).await?;
-            Ok((!chunk.is_empty()).then_some((chunk, (components, caller))))
-        },
-    );
+    let first = fetch(&node, server, id).await?;
+    let rest = stream::try_unfold(node, move |node| async move {
+        let chunk = fetch(&node, server, id).await?;
+        Ok((!chunk.is_empty()).then_some((chunk, node)))
+    });
     Ok(stream::iter([Ok(first)]).chain(rest).boxed())
 }
 
-async fn fetch(
-    components: &Components,
-    caller: &ApiCaller,
-    server: SocketAddr,
-    id: u64,
-) -> Result<Bytes, NodeError> {
-    if components.router.is_remote(caller) {
+async fn fetch(node: &AgentNode, server: SocketAddr, id: u64) -> Result<Bytes, NodeError> {
+    let router = &node.components.router;
+    if router.is_remote(&node.caller) {
         let relayed = call::relay(server, Part::Snapshot(id));
-        return components.router.ask_for(caller.clone(), relayed).await;
+        return router.ask_for(node.caller.clone(), relayed).await;
     }
     let call = call::snapshot_chunk(id);
-    if let Some(local) = components
-        .router
-        .local()
-        .filter(|local| local.addr() == Some(server))
-    {
-        return (call.answer)(
-            local
-                .answer(None, &ApiCaller::default(), &call.request)
-                .await,
-        );
+    if let Some(local) = router.local().filter(|local| local.addr() == Some(server)) {
+        let anyone = ApiCaller::default();
+        return (call.answer)(local.answer(None, &anyone, &call.request).await);
     }
-    let fetched = call
-        .send(components.router.bulk(), server, CHUNK_TIMEOUT)
-        .await;
+    let fetched = call.send(router.bulk(), server, CHUNK_TIMEOUT).await;
     fetched.map_err(|error| NodeError::Failed(format!("download from {server}: {}", chain(&error))))
 }

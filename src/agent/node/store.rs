@@ -8,13 +8,13 @@ use std::sync::Arc;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use quorate_api::backups::StoredBackup;
 use quorate_api::node::Chunks;
-use quorate_api::{ApiCaller, Consistency, NodeError};
+use quorate_api::{Consistency, NodeError};
 use quorate_backup::Position;
 use quorate_backup::bucket::{Bucket, Keys, Label};
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::ReaderStream;
 
-use super::snapshot;
+use super::{AgentNode, snapshot};
 use crate::components::Components;
 
 /// Large enough to make system calls cheap.
@@ -71,12 +71,9 @@ pub(super) async fn read(components: &Components, url: String) -> Result<Chunks,
 }
 
 /// Stores the leader's snapshot, and returns its URL. The leader checks the caller's rights.
-pub(super) async fn save(
-    components: Arc<Components>,
-    caller: ApiCaller,
-) -> Result<String, NodeError> {
-    let (saved, mut chunks) =
-        snapshot::save(Arc::clone(&components), caller, Consistency::Consistent).await?;
+pub(super) async fn save(node: AgentNode) -> Result<String, NodeError> {
+    let components = Arc::clone(&node.components);
+    let (saved, mut chunks) = snapshot::save(node, Consistency::Consistent).await?;
     let (bucket, keys) = open(&components).await?;
     let cluster = components.membership.cluster().ok_or(NodeError::NoLeader)?;
     let mut file = tokio::fs::File::from_std(scratch_file(&components).await?);
