@@ -11,18 +11,16 @@ mod server;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::{self, BoxStream, SelectAll, StreamExt as _};
 use quorate_api::warnings::TICK;
-use quorate_autojoin::why::{Readiness, diagnose};
+use quorate_autojoin::why::diagnose;
 use quorate_base::datadir::Reset;
 use quorate_base::host::every;
 use quorate_base::types::{Reason, WarningCode};
-use quorate_raft::view::RaftView;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::components::Components;
-use crate::join::SourceStatus;
-use crate::peers::ServerReason;
 use crate::server::bootstrap::BootstrapDriver;
 use crate::tasks::publish;
 use facts::Gatherer;
@@ -38,7 +36,7 @@ pub(crate) async fn run(components: Arc<Components>) {
     let warnings = &components.why.warnings;
     let mut gatherer = Gatherer::default();
     let mut arrival = components.raft().cloned().map(arrival::Arrival::new);
-    let mut events = Events::new(&components);
+    let mut events = events(&components);
     let reset_command = components.dir.path().map(|dir| Reset::of(dir).command());
     // A ready agent polls only to notice that the leader's server port has stopped responding.
     let mut tick = every(TICK);
@@ -66,57 +64,34 @@ pub(crate) async fn run(components: Arc<Components>) {
             .why
             .publish(readiness, facts.cluster.is_some(), components.host.now_ms());
         tokio::select! {
-            () = events.next() => {}
+            Some(()) = events.next() => {}
             _ = tick.tick(), if is_ready => {}
             () = sleep(POLL_INTERVAL), if !is_ready => {}
         }
     }
 }
 
-/// Events that may change the readiness status.
-struct Events {
-    members: watch::Receiver<Arc<[quorate_base::types::Member]>>,
-    source_statuses: watch::Receiver<Vec<SourceStatus>>,
-    leaving: watch::Receiver<Option<Vec<String>>>,
-    removed: watch::Receiver<Option<Readiness>>,
-    bootstrap: Option<watch::Receiver<Readiness>>,
-    registered: watch::Receiver<bool>,
-    raft: watch::Receiver<RaftView>,
-    server_status: watch::Receiver<ServerReason>,
+/// Events that may change the readiness status. A closed channel means that the agent is stopping.
+/// Once all are closed, only the timer wakes the loop.
+fn events(components: &Components) -> SelectAll<BoxStream<'static, ()>> {
+    let mut events = vec![
+        changes(components.gossip.watch_servers()),
+        changes(components.why.source_statuses.clone()),
+        changes(components.why.leaving.subscribe()),
+        changes(components.why.removed.subscribe()),
+        changes(components.registered.clone()),
+        changes(components.raft_view.clone()),
+        changes(components.peers.reason()),
+    ];
+    let bootstrap = components.bootstrap().map(BootstrapDriver::watch);
+    events.extend(bootstrap.map(changes));
+    stream::select_all(events)
 }
 
-impl Events {
-    fn new(components: &Components) -> Self {
-        Self {
-            members: components.gossip.watch_servers(),
-            source_statuses: components.why.source_statuses.clone(),
-            leaving: components.why.leaving.subscribe(),
-            removed: components.why.removed.subscribe(),
-            bootstrap: components.bootstrap().map(BootstrapDriver::watch),
-            registered: components.registered.clone(),
-            raft: components.raft_view.clone(),
-            server_status: components.peers.reason(),
-        }
-    }
-
-    async fn next(&mut self) {
-        let bootstrap = async {
-            match &mut self.bootstrap {
-                Some(bootstrap) => bootstrap.changed().await,
-                None => std::future::pending().await,
-            }
-        };
-        // A closed channel means that the agent is stopping. Then only the timer wakes the loop.
-        tokio::select! {
-            Ok(()) = self.members.changed() => {}
-            Ok(()) = self.source_statuses.changed() => {}
-            Ok(()) = self.leaving.changed() => {}
-            Ok(()) = self.removed.changed() => {}
-            Ok(()) = self.registered.changed() => {}
-            Ok(()) = self.raft.changed() => {}
-            Ok(()) = self.server_status.changed() => {}
-            Ok(()) = bootstrap => {}
-            else => std::future::pending().await,
-        }
-    }
+fn changes<T: Send + Sync + 'static>(receiver: watch::Receiver<T>) -> BoxStream<'static, ()> {
+    let changes = stream::unfold(receiver, |mut receiver| async move {
+        receiver.changed().await.ok()?;
+        Some(((), receiver))
+    });
+    changes.boxed()
 }
