@@ -32,7 +32,7 @@ impl Sources {
         let start = config.start_join.iter().map(|text| ("start_join", text));
         let entry = |(setting, text): (_, &str)| parse(config, setting, text);
         let entries = retry.chain(start).map(entry).collect::<Result<_, _>>()?;
-        Ok(Self { entries })
+        Self { entries }.with_servers(config)
     }
 
     /// The sources of other datacenters. The configuration holds only valid ones.
@@ -46,7 +46,7 @@ impl Sources {
     }
 
     /// Adds `auto_config.server_addresses`, without their ports: those are not for gossip.
-    pub(crate) fn with_servers(mut self, config: &Config) -> Result<Self, AgentError> {
+    fn with_servers(mut self, config: &Config) -> Result<Self, AgentError> {
         let settings = &config.enrolment.auto_config;
         for text in settings
             .server_addresses

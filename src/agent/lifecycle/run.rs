@@ -146,7 +146,7 @@ pub async fn pick_address(
     if !config.picks_address {
         return Ok(());
     }
-    let sources = Sources::parse(config)?.with_servers(config)?;
+    let sources = Sources::parse(config)?;
     let lookup = Lookup::new(directory.clone(), config.mode, config.ports.serf_lan);
     let mut backoff = ExponentialBackoff::new(POLL_INTERVAL, config.retry_interval);
     let mut reported = String::new();

@@ -94,7 +94,7 @@ async fn start(
     directory: Directory,
     config: Config,
 ) -> Result<Agent, AgentError> {
-    let sources = Sources::parse(&config)?.with_servers(&config)?;
+    let sources = Sources::parse(&config)?;
     // A reload compares the settings as they are written, without the content of the secret file.
     let mut written = Box::new(config.clone());
     let mut config = Box::pin(secret::load(config)).await?;
@@ -112,13 +112,7 @@ async fn start(
     let (end, ends) = mpsc::channel(4);
     let base = open_base(host, directory, dir, &config, tls, tasks.clone(), end).await?;
     remember_settings(&config, &base.dir).await?;
-    Box::pin(secret::resume(
-        &base.dir,
-        &base.tls,
-        &https,
-        base.host.now_ms(),
-    ))
-    .await?;
+    Box::pin(secret::resume(&base, &https)).await?;
     let opened = match config.mode {
         Mode::Server => Some(server::open(&config, &base, rules).await?),
         Mode::Client => None,

@@ -451,13 +451,8 @@ impl Node for AgentNode {
     }
 
     fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
-        let own = self
-            .components
-            .is_server()
-            .then(|| self.components.why.readiness());
         async {
-            let mut servers =
-                why::of_servers(&self.components.peers, &self.components.gossip, own).await;
+            let mut servers = why::of_servers(&self.components).await;
             if !self.components.is_server() {
                 self.add_details(&mut servers).await;
             }

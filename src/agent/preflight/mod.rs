@@ -61,7 +61,7 @@ impl Subject {
 
 /// Runs the checks side by side, and reports their findings in a fixed order as they come.
 pub async fn run(mut config: Config, report: &mut (dyn FnMut(CheckResult) + Send)) {
-    let sources = match Sources::parse(&config).and_then(|sources| sources.with_servers(&config)) {
+    let sources = match Sources::parse(&config) {
         Ok(sources) => sources,
         Err(error) => return report(Check::Settings.failed(chain(&error))),
     };

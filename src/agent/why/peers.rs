@@ -6,9 +6,8 @@ use std::net::SocketAddr;
 use quorate_autojoin::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
 use quorate_autojoin::why::{Readiness, ServerWord};
 use quorate_base::types::{MemberStatus, Reason, join_with};
-use quorate_gossip::Gossip;
 
-use crate::peers::Peers;
+use crate::components::Components;
 
 /// Builds the status message saying that the leader cannot reach this server at `own`. Other
 /// servers may disagree on who leads, so `leaders` can have several entries.
@@ -45,17 +44,13 @@ pub(super) fn leader_unreached(leader: &Leader) -> Readiness {
     }
 }
 
-/// Asks every server for its readiness status. If this agent is a server, pass its own status as
-/// `own`.
-pub(crate) async fn of_servers(
-    peers: &Peers,
-    gossip: &Gossip,
-    own: Option<Readiness>,
-) -> Vec<ServerWord> {
+/// Asks every server for its readiness status. A server takes its own without asking.
+pub(crate) async fn of_servers(components: &Components) -> Vec<ServerWord> {
+    let Components { peers, gossip, .. } = components;
+    let own = components.is_server().then(|| components.why.readiness());
     let (members, own_id) = (gossip.servers(), gossip.own().node_id);
-    peers
-        .probe(peers.table(|table, _| table.servers().collect()))
-        .await;
+    let probes = peers.table(|table, _| table.servers().collect());
+    peers.probe(probes).await;
     let reasons = members.iter().filter_map(|member| {
         let server = member.info.server()?;
         let readiness = match own.clone().filter(|_| member.info.node_id == own_id) {

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use quorate_base::datadir::DataDir;
 use quorate_base::host::sleep_to_tick;
 use quorate_base::log::{error, info, warn};
 use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls, TlsError};
@@ -32,6 +31,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::gossip::KEYS_TIMEOUT;
+use super::start::Base;
 use crate::components::Components;
 use crate::error::AgentError;
 use crate::membership::evidence::Evidence;
@@ -133,16 +133,12 @@ fn show_chain(ports: [&Tls; 2], chain: impl Iterator<Item = Vec<u8>>) -> Result<
 }
 
 /// Takes a starting server to the step of a rotation at which it has stopped.
-pub(super) async fn resume(
-    dir: &DataDir,
-    tls: &Tls,
-    https: &Tls,
-    now_ms: u64,
-) -> Result<(), AgentError> {
+pub(super) async fn resume(base: &Base, https: &Tls) -> Result<(), AgentError> {
+    let (tls, now_ms) = (&base.tls, base.host.now_ms());
     let Some(file) = tls.secret() else {
         return Ok(());
     };
-    let resumed = dir.work(move |dir| {
+    let resumed = base.dir.work(move |dir| {
         let resumed = secret_history::resume(dir, &file);
         let resumed = resumed.map_err(|why| secret_history::refusal_at_start(dir, &why))?;
         secret_history::record(dir, &resumed).map_err(|why| format!("the secret file {why}"))?;
