@@ -10,7 +10,6 @@ use quorate_base::log::info;
 use quorate_base::types::{Announcement, FleetInterval, Role, ServerRole};
 use quorate_config::Config;
 use quorate_enrol::StoredCredentials;
-use quorate_gossip::members::other_servers;
 use quorate_gossip::{Gossip, GossipConfig, Keys, Spread, Tuning};
 use quorate_server::protocol::{KeyOffer, call};
 use tokio::sync::watch;
@@ -20,6 +19,7 @@ use super::start::Base;
 use crate::components::Components;
 use crate::error::AgentError;
 use crate::membership::gossip_keys;
+use crate::peers::other_server_ports;
 
 /// The pause after a client has asked for the gossip keys. Chosen: half the time that a probe waits
 /// for its answer, so that a second try comes before any suspicion.
@@ -126,7 +126,6 @@ pub(super) async fn drop_removed_keys(components: Arc<Components>) {
 
 /// The keys of this client's server, or those that a majority of the servers has without this one.
 async fn keys_of_servers(components: &Components) -> Option<Keys> {
-    let members = components.gossip.servers();
     let keys_of = |offer: KeyOffer| {
         gossip_keys::of_offer(&offer)
             .filter(|_| gossip_keys::outranks(&offer, components.membership.cluster()))
@@ -134,16 +133,11 @@ async fn keys_of_servers(components: &Components) -> Option<Keys> {
     if !components.is_server() {
         return keys_of(components.router.ask(call::gossip_keys()).await.ok()?);
     }
-    let others = other_servers(&members, components.gossip.own().node_id);
-    let addresses = others.filter_map(|server| Some(server.info.server()?.rpc_addr));
+    let addresses = other_server_ports(&components.gossip, |_| true).into_iter();
     let asked =
         addresses.map(|to| call::gossip_keys().send(components.router.pool(), to, KEYS_TIMEOUT));
-    let all: Vec<Keys> = join_all(asked)
-        .await
-        .into_iter()
-        .flatten()
-        .filter_map(keys_of)
-        .collect();
+    let offers = join_all(asked).await.into_iter().flatten();
+    let all: Vec<Keys> = offers.filter_map(keys_of).collect();
     let servers = components.raft_view.borrow().peers.len();
     let is_shared = |keys: &&Keys| all.iter().filter(|it| it == keys).count() * 2 > servers;
     all.iter().find(is_shared).cloned()

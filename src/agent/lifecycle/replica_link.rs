@@ -21,14 +21,8 @@ impl Link for ReplicaLink {
     }
 
     fn linked(&self) -> Vec<String> {
-        let components = self.0.upgrade();
-        let listed =
-            components.and_then(|it| Some(it.router.datacenters()?.table(|it| it.listed())));
-        listed
-            .iter()
-            .flatten()
-            .map(|it| it.name.to_string())
-            .collect()
+        let linked = self.0.upgrade().map_or_default(|it| it.router.linked());
+        linked.iter().map(|it| it.name.to_string()).collect()
     }
 
     fn ask(

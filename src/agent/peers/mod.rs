@@ -14,6 +14,7 @@ use quorate_autojoin::why::ServerReport;
 use quorate_base::host::lock;
 use quorate_base::types::{Member, NodeId, RaftId, Reason};
 use quorate_gossip::Gossip;
+use quorate_gossip::members::other_servers;
 use quorate_server::rpc::Pool;
 use quorate_state::RemovalEntry;
 use rand::RngExt as _;
@@ -156,4 +157,16 @@ impl Peers {
         let mut removal = self.removal.subscribe();
         removal.wait_for(Option::is_some).await.ok()?.clone()
     }
+}
+
+/// The server ports of the other live servers that are `wanted`.
+pub(crate) fn other_server_ports(
+    gossip: &Gossip,
+    wanted: impl Fn(&Member) -> bool,
+) -> Vec<SocketAddr> {
+    let members = gossip.servers();
+    let others = other_servers(&members, gossip.own().node_id).filter(|server| wanted(server));
+    others
+        .filter_map(|server| Some(server.info.server()?.rpc_addr))
+        .collect()
 }

@@ -8,12 +8,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_api::ApiCaller;
 use quorate_base::host::lock;
-use quorate_gossip::members::other_servers;
 use quorate_server::protocol::{Request, Response, call};
 use quorate_server::serve::local::Local;
 use tokio::time::{Instant, sleep};
 
 use super::{Attempt, Router};
+use crate::peers::other_server_ports;
 
 /// The pause between two searches, and the timeout of each request. Resolvers wait 2 s or more.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -35,20 +35,14 @@ impl Router {
     }
 
     async fn server_with_leader(&self) -> Option<SocketAddr> {
-        let (members, own) = (self.gossip.servers(), self.gossip.own());
-        let others = other_servers(&members, own.node_id)
-            .filter(|server| server.info.cluster == own.cluster);
-        let asked = others
-            .filter_map(|server| Some(server.info.server()?.rpc_addr))
-            .map(async |to| {
-                let leader = call::leader().send(&self.pool, to, PATIENCE).await;
-                leader.ok().flatten().map(|_| to)
-            });
-        join_all(asked.collect::<Vec<_>>())
-            .await
-            .into_iter()
-            .flatten()
-            .next()
+        let cluster = self.gossip.own().cluster;
+        let others = other_server_ports(&self.gossip, |server| server.info.cluster == cluster);
+        let asked = others.into_iter().map(async |to| {
+            let leader = call::leader().send(&self.pool, to, PATIENCE).await;
+            leader.ok().flatten().map(|_| to)
+        });
+        let answers = join_all(asked.collect::<Vec<_>>()).await;
+        answers.into_iter().flatten().next()
     }
 
     /// The server that should answer this request in place of this one.

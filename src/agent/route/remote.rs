@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_api::wan::{FailedOver, Failover, no_path};
 use quorate_api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Select, Selection};
-use quorate_autojoin::peers::datacenters::{ExchangeFailure, ExchangeFailureKind};
+use quorate_autojoin::peers::datacenters::{ExchangeFailure, ExchangeFailureKind, Listed};
 use quorate_base::telemetry::series;
 use quorate_base::types::{Datacenter, chain};
 use quorate_server::protocol::upgrade::check_receiver;
@@ -32,6 +32,12 @@ impl Router {
     /// This server's table of datacenters; `None` on a client.
     pub(crate) fn datacenters(&self) -> Option<&Datacenters> {
         self.datacenters.as_deref()
+    }
+
+    /// The other datacenters that this server knows; none on a client.
+    pub(crate) fn linked(&self) -> Vec<Listed> {
+        self.datacenters()
+            .map_or_default(|wan| wan.table(|table| table.listed()))
     }
 
     /// Sends a request to one server of the caller's datacenter.

@@ -17,7 +17,7 @@ use quorate_base::host::sleep_to_tick;
 use quorate_base::log::debug;
 use quorate_base::tls::Tls;
 use quorate_base::types::{Member, NodeId, Warning, WarningCode, short_list};
-use quorate_gossip::members::{alive_servers, other_servers};
+use quorate_gossip::members::alive_servers;
 use quorate_gossip::{Gossip, StoredMembers};
 use quorate_raft::Raft;
 use quorate_server::protocol::{call, upgrade};
@@ -30,6 +30,7 @@ use tokio::time::{sleep, timeout};
 
 use super::bootstrap::expectation;
 use crate::membership::evidence::Evidence;
+use crate::peers::other_server_ports;
 use crate::tasks::publish;
 
 /// How often a server asks the others while it keeps one out.
@@ -288,12 +289,9 @@ fn servers_among(gossip: &Gossip, members: &[NodeId]) -> Vec<NodeId> {
 
 /// The server ports of the other live servers whose version knows admission, and that are `wanted`.
 fn recent_servers(gossip: &Gossip, wanted: impl Fn(&Member) -> bool) -> Vec<SocketAddr> {
-    let members = gossip.servers();
-    let others = other_servers(&members, gossip.own().node_id);
-    let recent = others.filter(|server| !upgrade::is_before(V0_9, server) && wanted(server));
-    recent
-        .filter_map(|server| Some(server.info.server()?.rpc_addr))
-        .collect()
+    other_server_ports(gossip, |server| {
+        !upgrade::is_before(V0_9, server) && wanted(server)
+    })
 }
 
 fn cluster_servers(gossip: &Gossip) -> Vec<SocketAddr> {

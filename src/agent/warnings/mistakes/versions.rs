@@ -43,15 +43,9 @@ fn old_agents(components: &Components) -> Option<Warning> {
     let clients = roster
         .iter()
         .filter(|member| member.info.server().is_none());
-    let linked = components
-        .router
-        .datacenters()
-        .map(|wan| wan.table(|table| table.listed()));
-    let linked = linked.unwrap_or_default();
-    agents_warning(
-        clients,
-        linked.iter().flat_map(|datacenter| &datacenter.servers),
-    )
+    let linked = components.router.linked();
+    let servers = linked.iter().flat_map(|datacenter| &datacenter.servers);
+    agents_warning(clients, servers)
 }
 
 fn agents_warning<'a, 'b>(

@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_autojoin::bootstrap::machines::{Addresses, Claims, may_claim};
 use quorate_base::host::lock;
-use quorate_gossip::members::other_servers;
 use quorate_server::protocol::call;
 use tokio::time::{sleep, timeout};
 
+use crate::peers::other_server_ports;
 use crate::server::bootstrap::{ASK_DEADLINE, BootstrapDriver};
 
 /// How often the servers are asked again. An interface may come up, or another agent may start.
@@ -47,19 +47,10 @@ impl BootstrapDriver {
         // On another machine, a loopback address means something else.
         let mut rest = unanswered - &own;
         rest.retain(|addr| !addr.ip().is_loopback());
-        let members = self.deps.gossip.servers();
-        let mut asking = Vec::new();
-        for member in other_servers(&members, self.settings.server.node_id) {
-            if let Some(role) = member.info.server()
-                && !rest.is_empty()
-            {
-                asking.push(call::own_addresses(rest.clone()).send(
-                    &self.deps.pool,
-                    role.rpc_addr,
-                    ASK_DEADLINE,
-                ));
-            }
-        }
+        let mut others = other_server_ports(&self.deps.gossip, |_| true);
+        others.retain(|_| !rest.is_empty());
+        let ask = |to| call::own_addresses(rest.clone()).send(&self.deps.pool, to, ASK_DEADLINE);
+        let asking: Vec<_> = others.into_iter().map(ask).collect();
         let of_others = join_all(asking).await.into_iter().flatten().collect();
         Claims { own, of_others }
     }
