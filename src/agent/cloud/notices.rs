@@ -7,12 +7,12 @@ use std::time::Duration;
 use quorate_autojoin::autopilot::{Candidate, Outlook};
 use quorate_autojoin::cloud::{Announced, Ending, Stage};
 use quorate_base::host::{lock, sleep_to_tick};
-use quorate_base::log::{info, warn};
+use quorate_base::log::info;
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::duration::millis;
-use quorate_base::types::{ENDING, FleetInterval, STANDBY, Warning, WarningCode, chain};
+use quorate_base::types::{ENDING, FleetInterval, STANDBY, Warning, WarningCode};
 use quorate_providers::OwnCloud;
-use quorate_raft::{Raft, TransferError};
+use quorate_raft::Raft;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -222,18 +222,9 @@ impl Notices<'_> {
     /// Hands leadership over, and leaves if `leaves`. Returns `false` if a step has failed.
     async fn withdraw(&self, leaves: bool) -> bool {
         let components = self.components;
-        if let Some(raft) = components.raft()
-            && raft.status().is_leader()
-            && let Err(error) = components.pass_leadership(raft, Outlook::Drains).await
-            && !matches!(error, TransferError::NoTarget)
-        {
-            warn!(target: "agent.server", error = %chain(&error), "cannot hand leadership over");
-            if !leaves {
-                return false;
-            }
-        }
+        let has_stepped_down = components.step_down(Outlook::Drains).await;
         if !leaves {
-            return true;
+            return has_stepped_down;
         }
         // A leave cannot be undone, and the last reading may be seconds old.
         let _read_or_silent = timeout(TICK, self.read_once()).await;

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use quorate_api::{ApiCaller, Reader};
+use quorate_autojoin::autopilot::Outlook;
 use quorate_base::host::{Host, Real};
 use quorate_base::log::info;
 use quorate_config::Config;
@@ -137,7 +138,7 @@ impl Agent {
     pub async fn stop(self) {
         self.components.why.leave();
         if self.comes_back {
-            self.components.step_down().await;
+            self.components.step_down(Outlook::Stops).await;
         } else {
             self.components.announce_stop().boxed().await;
         }

@@ -74,7 +74,7 @@ impl Components {
     ///
     /// # Errors
     /// `NoTarget` if no voter that answers outlasts this server, whose outlook is `own`.
-    pub(crate) async fn pass_leadership(
+    pub(super) async fn pass_leadership(
         &self,
         raft: &Raft,
         own: Outlook,

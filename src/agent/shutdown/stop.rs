@@ -19,15 +19,18 @@ const ASKING_TIME: Duration = Duration::from_secs(2);
 const ASKING_PAUSE: Duration = Duration::from_millis(100);
 
 impl Components {
-    /// Hands leadership over, if this server leads and another voter stays.
-    pub(crate) async fn step_down(&self) {
-        let Some(raft) = self.raft() else { return };
-        if raft.status().is_leader()
-            && let Err(error) = self.pass_leadership(raft, Outlook::Stops).await
+    /// Hands leadership over, if this server leads and another voter outlasts its outlook `own`.
+    /// Returns `false` if that has failed.
+    pub(crate) async fn step_down(&self, own: Outlook) -> bool {
+        if let Some(raft) = self.raft()
+            && raft.status().is_leader()
+            && let Err(error) = self.pass_leadership(raft, own).await
             && !matches!(error, TransferError::NoTarget)
         {
             warn!(target: "agent.server", error = %error, "cannot hand leadership over");
+            return false;
         }
+        true
     }
 
     /// Steps down, and tells the leader of the stop, so that it can move the vote.
@@ -56,7 +59,7 @@ impl Components {
                     .announce(own, self.gossip.own().generation);
                 drop(timeout(CONFIRM_TIMEOUT, announced).await);
             }
-            self.step_down().await;
+            self.step_down(Outlook::Stops).await;
             if !may_be_spared {
                 return;
             }
