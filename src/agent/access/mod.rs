@@ -110,7 +110,7 @@ impl Access {
             return Ok(Arc::new(Authorizer::new(&Box::pin(grant).await?)));
         }
         caller.datacenter = None;
-        let is_enabled = self.policy().is_some();
+        let is_enabled = self.default_policy().is_some();
         // A new client knows only its own troubles, and no server could check a token for it.
         let explains_to_all = how == Resolution::Quick
             && self.tokens.awaits_enrolment()
@@ -131,14 +131,6 @@ impl Access {
             return Err(NodeError::of_kind(ErrorKind::UnknownToken, ""));
         }
         Ok(authorizer)
-    }
-
-    /// The default policy of this agent's own API; `None` if that is open.
-    fn policy(&self) -> Option<DefaultPolicy> {
-        match self.config.default_policy() {
-            own @ Some(DefaultPolicy::Deny) => own,
-            own => self.tokens.inherited_policy().or(own),
-        }
     }
 
     async fn at_server(&self, local: &Local, caller: &ApiCaller, how: Resolution) -> Resolved {
@@ -188,7 +180,7 @@ impl Access {
         }
         // The settings leave the policy to the servers, and none has told it yet.
         let is_unknown = !self.config.is_stated && self.tokens.inherited_policy().is_none();
-        let default = self.policy().map(|default| match down_policy {
+        let default = self.default_policy().map(|default| match down_policy {
             DownPolicy::Allow => DefaultPolicy::Allow,
             DownPolicy::Deny => DefaultPolicy::Deny,
             _ if is_unknown => DefaultPolicy::Deny,
@@ -210,14 +202,11 @@ impl Access {
     async fn fetch(&self, caller: &ApiCaller, patience: Duration) -> Resolved {
         let asking = self.router.ask_for(caller.clone(), call::resolve(None));
         let answer = timeout(patience, Box::pin(asking)).await;
-        let mut grant = match answer.unwrap_or(Err(NodeError::NoLeader)) {
-            Ok(grant) => grant,
-            Err(error) if error.is_refusal() => {
-                lock(&self.cache).remove(&caller.token);
-                return Err(error);
-            }
-            Err(no_server) => return Err(no_server),
-        };
+        let answer = answer.unwrap_or(Err(NodeError::NoLeader));
+        if answer.as_ref().is_err_and(NodeError::is_refusal) {
+            lock(&self.cache).remove(&caller.token);
+        }
+        let mut grant = answer?;
         if self.config.default_policy() == Some(DefaultPolicy::Deny) {
             grant.default = Some(DefaultPolicy::Deny);
         }
@@ -226,7 +215,7 @@ impl Access {
             ttl = ttl.min(self.config.role_ttl);
         }
         let authorizer = Arc::new(Authorizer::new(&grant));
-        if self.policy().is_some() && self.router.local().is_none() {
+        if self.default_policy().is_some() && self.router.local().is_none() {
             let cached = Cached {
                 authorizer: Arc::clone(&authorizer),
                 fresh_until: Instant::now() + ttl,
@@ -257,8 +246,12 @@ const fn patience(how: Resolution, has_fallback: bool) -> Duration {
 }
 
 impl AccessControl for Access {
+    /// The default policy of this agent's own API; `None` if that is open.
     fn default_policy(&self) -> Option<DefaultPolicy> {
-        self.policy()
+        match self.config.default_policy() {
+            own @ Some(DefaultPolicy::Deny) => own,
+            own => self.tokens.inherited_policy().or(own),
+        }
     }
 
     fn is_enforced_at(&self, server: quorate_base::types::NodeId) -> Option<bool> {

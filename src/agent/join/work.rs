@@ -134,13 +134,7 @@ pub(super) async fn join(
         ..JoinOutcome::default()
     };
     let event = match refusal(&report).filter(|_| skipped.is_empty()) {
-        Some(reason) => {
-            let failure = Failure {
-                reason,
-                retry: Retry::Backoff,
-            };
-            Event::JoinFailed { token, failure }
-        }
+        Some(reason) => join_failed(token, reason),
         None => Event::Joined {
             token,
             reached: report
@@ -209,6 +203,12 @@ pub(super) async fn contact(
     all
 }
 
+const fn join_failed(token: Token, reason: Reason) -> Event {
+    let retry = Retry::Backoff;
+    let failure = Failure { reason, retry };
+    Event::JoinFailed { token, failure }
+}
+
 fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
     let reason = failure.reason;
     let refused = (reason != Reason::PeersUnreachable).then(|| Refused {
@@ -225,12 +225,8 @@ fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
             && failure.server.is_some(),
         ..JoinOutcome::default()
     };
-    let failure = Failure {
-        reason,
-        retry: Retry::Backoff,
-    };
     Done {
-        event: Event::JoinFailed { token, failure },
+        event: join_failed(token, reason),
         detail: Some((source, Detail::Join(outcome))),
     }
 }

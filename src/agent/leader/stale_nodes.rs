@@ -12,9 +12,7 @@ use quorate_base::types::{
 };
 use quorate_gossip::members::alive;
 use quorate_raft::{PeerStatus, Raft};
-use quorate_state::{
-    Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State, TxnOp, TxnVerb,
-};
+use quorate_state::{Command, NodeRecord, SERF_HEALTH, SessionsOf, State, TxnOp, TxnVerb};
 use tokio::time::Instant;
 
 use super::member_nodes::is_listed_as_server;
@@ -236,10 +234,7 @@ fn is_former_server(raft: &Raft, state: &State, node: &NodeRecord) -> bool {
 /// The longest TTL among the node's sessions. Removing the node ends them, but after a restore a
 /// lock's holder may still be running, and relies on that time.
 fn longest_ttl(state: &State, node: &NodeRecord) -> Duration {
-    let query = Query::Sessions(SessionsOf::Node(node.name.to_string()));
-    let (_, Answer::Sessions(sessions)) = state.query(&query) else {
-        return Duration::ZERO;
-    };
+    let sessions = state.sessions(&SessionsOf::Node(node.name.to_string()));
     let ttls = sessions.iter().filter_map(|entry| entry.session.ttl);
     ttls.max().unwrap_or_default()
 }

@@ -284,8 +284,10 @@ async fn supervise(
     );
     let code = tokio::select! {
         end = agent.ended() => {
-            if end != End::Restart {
-                manager.stopping(&describe_end(&end));
+            match &end {
+                End::Left => manager.stopping("left the cluster"),
+                End::Failed(why) => manager.stopping(why),
+                End::Restart => {}
             }
             // The next start looks up again whether a rule has given another name.
             let name = config.node_name.clone();
@@ -367,14 +369,6 @@ async fn point_to_metrics(signal: &mut Signal) {
         info!(target: "agent", "caught SIGUSR1; the metrics are at /v1/agent/metrics");
     }
     std::future::pending::<()>().await;
-}
-
-fn describe_end(end: &End) -> String {
-    match end {
-        End::Left => "left the cluster".to_owned(),
-        End::Restart => "restarting".to_owned(),
-        End::Failed(why) => why.clone(),
-    }
 }
 
 /// Reloads the settings on each SIGHUP and each reload request. Queued requests share one reload.

@@ -206,13 +206,8 @@ fn address(name: &str) -> io::Result<SocketAddr> {
 
 /// Shortens a status to one line.
 fn one_line(text: &str) -> String {
-    let mut line = String::new();
-    for c in text.chars() {
-        if line.len() >= STATUS_BYTES_MAX {
-            break;
-        }
-        line.push(if c.is_control() { ' ' } else { c });
-    }
+    let mut line = text.replace(char::is_control, " ");
+    line.truncate(line.ceil_char_boundary(STATUS_BYTES_MAX));
     line
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use quorate_autojoin::bootstrap::Message;
+use quorate_autojoin::peers::datacenters::ExchangeFailureKind;
 use quorate_autojoin::peers::{
     Answer, Failure, Leader, Position, Probe, Question, Round, UNPROBED_ROUNDS,
 };
@@ -22,10 +23,11 @@ use quorate_raft::{Raft, Status};
 use quorate_server::protocol::call::{self, CallError};
 use quorate_server::protocol::upgrade::{OLDEST, check_receiver};
 use quorate_server::protocol::{Envelope, Request, encode};
-use quorate_server::rpc::{HelloError, Pool, RpcError};
+use quorate_server::rpc::{Pool, RpcError};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
+use super::datacenters::kind_of;
 use super::{BATCHES_MAX, Batch, Peers};
 use crate::tasks::publish;
 
@@ -257,13 +259,8 @@ async fn send(peers: &Peers, pool: &Pool, probe: Probe) {
     let sent = peers.now();
     let result = ask(peers, pool, probe).await.map_err(|error| Failure {
         error: chain(&error),
-        is_tls: matches!(
-            error,
-            CallError::Rpc(RpcError::Hello {
-                source: HelloError::Tls(fault),
-                ..
-            }) if fault != quorate_base::tls::Fault::Interrupted
-        ),
+        // `kind_of` takes only a failed TLS handshake for a refusal.
+is_tls: matches!(&error, CallError::Rpc(rpc) if kind_of(rpc) == ExchangeFailureKind::Refused),
     });
     peers.table(|table, now| table.record(probe, result, sent, now));
 }

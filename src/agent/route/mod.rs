@@ -33,7 +33,7 @@ use quorate_server::rpc::{Outcome, Pool, RpcError};
 use quorate_server::serve::limits::{Limiter, write_turn};
 use quorate_server::serve::local::Local;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::membership::evidence::Evidence;
 use crate::peers::Peers;
@@ -247,17 +247,11 @@ impl Router {
 
     /// Sleeps for `pause`. Returns early if the leader is no longer `leader`, or the agent stops.
     async fn wait(&self, pause: Duration, leader: Option<SocketAddr>) {
-        let until = Instant::now() + pause;
-        let changed = async {
-            match &self.local {
-                Some(local) => {
-                    let changed = local.leader_changed(leader);
-                    local.stopping().run_until_cancelled(changed).await;
-                }
-                None => std::future::pending().await,
-            }
+        let Some(local) = &self.local else {
+            return sleep(pause).await;
         };
-        let _either_is_fine = timeout_at(until, changed).await;
+        let changed = local.leader_changed(leader);
+        let _either_is_fine = timeout(pause, local.stopping().run_until_cancelled(changed)).await;
     }
 
     async fn attempt(&self, caller: &ApiCaller, request: &Request, deadline: Instant) -> Attempt {
