@@ -48,13 +48,10 @@ impl Components {
         if is_asked {
             return self.router.ask(call::datacenters()).await;
         }
-        let servers = members
-            .iter()
-            .filter(|member| member.info.server().is_some());
         Ok(vec![Listed {
             name: self.config.datacenter.clone(),
             round_trip: Some(Duration::ZERO),
-            servers: servers.cloned().collect(),
+            servers: members.to_vec(),
         }])
     }
 }

@@ -216,9 +216,7 @@ impl ServerPort {
 
     /// Whether the caller is a server in gossip, and has a server's certificate if those are used.
     fn is_server(&self, caller: &Caller) -> bool {
-        let is_it = |member: &Member| {
-            member.info.node_id == caller.remote.party.node_id && member.info.server().is_some()
-        };
+        let is_it = |member: &Member| member.info.node_id == caller.remote.party.node_id;
         caller.may_be_server && self.components.gossip.servers().iter().any(is_it)
     }
 

@@ -63,12 +63,10 @@ pub(super) fn formed(cluster: ClusterId) -> Readiness {
 /// The message lists the cluster's failed servers, since they may be causing the wait. If gossip
 /// knows no live or failed server of the cluster, the cluster may no longer exist. The message then
 /// says that the cluster is known only from the data directory.
-pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Readiness {
+pub(super) fn joining(cluster: ClusterId, servers: &[Member]) -> Readiness {
     let with = |status: MemberStatus| {
-        let servers = members
-            .iter()
-            .filter(|member| member.info.server().is_some());
         servers
+            .iter()
             .filter(move |member| member.info.cluster == Some(cluster) && member.status == status)
     };
     let failed = with(MemberStatus::Failed);
