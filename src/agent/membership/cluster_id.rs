@@ -136,15 +136,13 @@ impl Membership {
 
 /// Tells gossip which cluster this agent is in, whenever that changes.
 pub(crate) async fn announce(mut cluster: watch::Receiver<Option<ClusterId>>, gossip: Gossip) {
-    loop {
+    cluster.mark_changed();
+    while cluster.changed().await.is_ok() {
         let now = *cluster.borrow_and_update();
         if now.is_some()
             && let Err(error) = gossip.announce(move |info| info.cluster = now)
         {
             error!(target: "agent", error = %chain(&error), "cannot announce the cluster id by gossip");
-        }
-        if cluster.changed().await.is_err() {
-            return;
         }
     }
 }

@@ -12,11 +12,8 @@ use quorate_gossip::Roster;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// A member's generation (a number that grows with each restart) and status, as last logged.
-type Logged = (u64, MemberStatus);
-
-/// What was last logged of a member, and the member as it is now.
-type Change<'a> = (Option<Logged>, &'a Member);
+/// A member as it was last logged, and as it is now.
+type Change<'a> = (Option<&'a Member>, &'a Member);
 
 /// When members were seen to leave, by name. A restart that fails leaves no other trace.
 #[derive(Debug, Clone, Default)]
@@ -43,7 +40,8 @@ impl Departures {
 /// Logs the changes of the member list until gossip shuts down.
 pub(crate) async fn run(mut members: watch::Receiver<Roster>, left: Departures) {
     let mut logged = Roster::default();
-    loop {
+    members.mark_changed();
+    while members.changed().await.is_ok() {
         let now = members.borrow_and_update().clone();
         let (down, changes) = compare(&logged, &now);
         for (before, member) in changes {
@@ -56,30 +54,22 @@ pub(crate) async fn run(mut members: watch::Receiver<Roster>, left: Departures) 
                 "learned of members that had already failed or left");
         }
         logged = now;
-        if members.changed().await.is_err() {
-            return;
-        }
     }
 }
 
 /// The members that are new and already down, and then all other changes.
 fn compare<'a>(logged: &'a Roster, now: &'a Roster) -> (Vec<Change<'a>>, Vec<Change<'a>>) {
     now.changes_since(logged)
-        .filter_map(|(old, new)| {
-            Some((
-                old.map(|before| (before.info.generation, before.status)),
-                new?,
-            ))
-        })
+        .filter_map(|(old, new)| Some((old, new?)))
         .partition(|(before, member)| {
             before.is_none() && matches!(member.status, MemberStatus::Failed | MemberStatus::Left)
         })
 }
 
-fn log_change(before: Option<Logged>, now: &Member) {
+fn log_change(before: Option<&Member>, now: &Member) {
     let info = &now.info;
-    let has_restarted = before.is_none_or(|(generation, _)| generation < info.generation);
-    if before.map(|(_, status)| status) == Some(now.status) && !has_restarted {
+    let has_restarted = before.is_none_or(|old| old.info.generation < info.generation);
+    if before.map(|old| old.status) == Some(now.status) && !has_restarted {
         return;
     }
     let (name, ip) = (&info.name, info.gossip_addr.ip());

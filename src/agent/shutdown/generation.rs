@@ -18,7 +18,8 @@ use crate::error::End;
 pub(crate) async fn run(components: Arc<Components>) {
     let (gossip, dir) = (&components.gossip, &components.dir);
     let (mut conflicts, own) = (gossip.conflicts(), gossip.own());
-    loop {
+    conflicts.mark_changed();
+    while conflicts.changed().await.is_ok() {
         let seen = Arc::clone(&conflicts.borrow_and_update());
         let found = seen
             .iter()
@@ -36,9 +37,6 @@ pub(crate) async fn run(components: Arc<Components>) {
                 }
                 Err(error) => warn!(target: "agent", %error, "cannot store the generation"),
             }
-        }
-        if conflicts.changed().await.is_err() {
-            return;
         }
     }
 }
