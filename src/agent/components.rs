@@ -108,6 +108,11 @@ impl Components {
         self.server.as_ref().map(|server| &*server.bootstrap)
     }
 
+    /// What answers requests from this server's own state and log; `None` on a client.
+    pub(crate) fn local(&self) -> Option<&Local> {
+        self.router.local()
+    }
+
     /// Raft and the places for backups, on a server that takes backups.
     pub(crate) fn raft_and_stores(&self) -> Option<(&Raft, &Stores)> {
         let server = self.server.as_ref()?;

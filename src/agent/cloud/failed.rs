@@ -169,7 +169,6 @@ impl Sweeper<'_> {
     async fn ask_lists(&mut self, cloud: Option<&OwnCloud>) -> Vec<NodeId> {
         let components = self.components;
         let Some(local) = components
-            .router
             .local()
             .filter(|_| components.config.cloud.enabled)
         else {
@@ -274,7 +273,6 @@ impl Sweeper<'_> {
         };
         if let Some(local) = self
             .components
-            .router
             .local()
             .filter(|_| cause == Cause::Terminated)
         {

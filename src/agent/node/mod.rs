@@ -212,7 +212,7 @@ impl Node for AgentNode {
     }
 
     fn is_local(&self, consistency: Consistency) -> bool {
-        let local = self.components.router.local();
+        let local = self.components.local();
         local.is_some_and(|local| consistency == Consistency::Stale || local.is_leader())
     }
 

@@ -42,10 +42,10 @@ pub(crate) fn collect(components: &Components) -> Stats {
             let node = raft.status();
             stats.insert("consul".to_owned(), server(components, &node));
             stats.insert("raft".to_owned(), consensus(&node));
-            if let Some(report) = components.router.local().and_then(Local::health) {
+            if let Some(report) = components.local().and_then(Local::health) {
                 stats.insert("autopilot".to_owned(), autopilot(&report));
             }
-            if let Some(summary) = components.router.local().and_then(Local::fleet) {
+            if let Some(summary) = components.local().and_then(Local::fleet) {
                 stats.insert("fleet".to_owned(), fleet(&summary));
             }
             stats.extend(
@@ -130,7 +130,6 @@ fn quorate(components: &Components) -> Group {
         own.insert("cluster_version".to_owned(), version.to_string());
     }
     if let Some(count @ 1..) = components
-        .router
         .local()
         .map(|local| local.issuer().reduced_by_reload())
     {
@@ -213,10 +212,7 @@ fn server(components: &Components, status: &Status) -> Group {
         .skip(1)
         .filter(|datacenter| datacenter.is_silent())
         .count();
-    let (bytes, quota) = components
-        .router
-        .local()
-        .map_or_default(Local::size_and_quota);
+    let (bytes, quota) = components.local().map_or_default(Local::size_and_quota);
     group([
         ("state_bytes", &bytes),
         ("state_quota", &quota),

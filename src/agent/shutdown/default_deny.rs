@@ -25,7 +25,7 @@ pub(crate) async fn run(components: Arc<Components>) {
 
 /// Warns about servers with another default policy, and stops a server that would open its cluster.
 async fn compare_policies(components: &Components) -> Option<()> {
-    let guard = components.router.local()?.guard();
+    let guard = components.local()?.guard();
     let found = guard
         .compare(&components.gossip, components.router.pool())
         .await?;
@@ -65,7 +65,7 @@ async fn compare_policies(components: &Components) -> Option<()> {
 
 /// If this server leads, hands the leadership to a voter that enforces ACLs.
 async fn hand_over(components: &Components) -> Option<()> {
-    let (raft, guard) = (components.raft()?, components.router.local()?.guard());
+    let (raft, guard) = (components.raft()?, components.local()?.guard());
     let status = Some(raft.status()).filter(Status::is_leader)?;
     let to = status.voters().find(|voter| {
         voter.last_answer.is_some_and(|ago| ago < TICK)

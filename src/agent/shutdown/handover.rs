@@ -50,7 +50,7 @@ impl Components {
         let status = raft.status();
         let members = self.gossip.servers();
         let draining = draining_servers(raft);
-        let local = self.router.local();
+        let local = self.local();
         let stopping = local.map_or_default(|local| local.stopping_servers.ids(&members));
         let candidate = |peer: Peer| {
             let is_alive = alive_servers(&members).any(|(_, role)| role.raft_id == peer.raft_id);

@@ -51,7 +51,7 @@ impl Components {
         loop {
             if may_be_spared
                 && raft.status().is_leader()
-                && let Some(local) = self.router.local()
+                && let Some(local) = self.local()
             {
                 // New servers get their votes first, so that one of them can lead.
                 let announced = local

@@ -43,7 +43,7 @@ pub(super) fn not_writable(components: &Components) -> Option<Warning> {
 }
 
 pub(super) fn not_enforced(components: &Components) -> Option<Warning> {
-    let guard = components.router.local()?.guard();
+    let guard = components.local()?.guard();
     guard.awaits_bootstrap().then(|| {
         Warning::new(
             "acl.enabled is set, but tokens are ignored, as they were in this cluster before",

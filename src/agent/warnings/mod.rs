@@ -105,7 +105,7 @@ async fn evaluate(components: &Components, reader: &Reader) {
         warnings.set(Code::RiskySetup, risks::note(components, volatile.as_ref()));
         let failing = Warning::joined([reader.failures().warning(), reader.cache_warning()]);
         warnings.set(Code::RequestsFailing, failing);
-        if let Some(local) = components.router.local() {
+        if let Some(local) = components.local() {
             for (code, warning) in local.replica().warnings() {
                 warnings.set(code, warning);
             }
@@ -121,5 +121,5 @@ fn outside_rules(components: &Components) -> Option<Warning> {
 
 /// `None` on a client.
 fn issuer(components: &Components) -> Option<&Issuer> {
-    Some(components.server.as_ref()?.local.issuer())
+    Some(components.local()?.issuer())
 }

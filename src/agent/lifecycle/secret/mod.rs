@@ -255,7 +255,6 @@ impl SecretRenewer {
 /// to enrol and is listed only once. Servers never enrol.
 fn waiting_clients(components: &Components, evidence: &Evidence) -> Vec<SocketAddr> {
     let Some(local) = components
-        .router
         .local()
         .filter(|_| components.membership.cluster().is_none())
     else {

@@ -47,7 +47,6 @@ const fn is_in_memory(_dir: &Path) -> bool {
 fn anonymous_writes(components: &Components) -> Option<Warning> {
     let denies = components.config.acl.default_policy() == Some(DefaultPolicy::Deny);
     let local = components
-        .router
         .local()
         .filter(|local| denies && local.is_leader())?;
     let rights = local.guard().stored_rights(&ApiCaller::default()).ok()?;

@@ -73,7 +73,7 @@ pub(crate) async fn run(components: Arc<Components>) {
 }
 
 async fn send(components: &Components, report: NodeReport) -> bool {
-    let is_worth_trying = match components.router.local() {
+    let is_worth_trying = match components.local() {
         Some(local) if local.leader().is_some() => return local.deliver_report(report).await,
         // There may be a leader that cannot reach this server.
         Some(_) => !report.warnings.is_empty() && components.membership.cluster().is_some(),
