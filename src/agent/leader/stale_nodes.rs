@@ -256,6 +256,7 @@ mod tests {
     use quorate_base::types::{RaftId, Session, SessionBehavior, SessionId};
     use quorate_raft::testing::{Cluster, leader};
     use quorate_state::testing::{on_node, service};
+    use quorate_state::{Answer, Query};
 
     use super::*;
 

@@ -202,7 +202,7 @@ async fn among(acts: &[Act]) -> (Gossip, Vec<FakeServer>) {
 }
 
 async fn within<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(DEADLINE, future).await.unwrap()
+    timeout(DEADLINE, future).await.unwrap()
 }
 
 /// Makes the client use this server next.
