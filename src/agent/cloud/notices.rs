@@ -72,11 +72,8 @@ impl Notices<'_> {
     }
 
     async fn read_once(&self) {
-        let (mut found, now, own) = (
-            Vec::new(),
-            self.began.elapsed(),
-            self.components.machine.location(),
-        );
+        let (mut found, now) = (Vec::new(), self.began.elapsed());
+        let own = self.components.machine.location();
         let read = self.cloud.notices(&own.place, &mut found).await;
         let found = found.into_iter().map(|notice| Announced {
             at: now.saturating_add(notice.ends_in),

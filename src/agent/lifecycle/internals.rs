@@ -44,10 +44,8 @@ impl Internals {
 
     /// Answers a DNS message as if it had come over TCP, even if no DNS port is open.
     pub fn answer_dns<'a>(&self, message: &'a [u8]) -> BoxFuture<'a, Option<Vec<u8>>> {
-        let (settings, backend) = (
-            self.components.settings.now(),
-            dns::backend(&self.components, &self.reader),
-        );
+        let settings = self.components.settings.now();
+        let backend = dns::backend(&self.components, &self.reader);
         Box::pin(async move { quorate_dns::answer(&settings, backend, message).await })
     }
 

@@ -209,10 +209,8 @@ pub(super) fn why(components: &Arc<Components>, tasks: &Tasks, reader: Reader) {
 
 /// Starts the tasks that keep the rates up to date.
 fn limits(components: &Components, tasks: &Tasks) {
-    let (limiter, mut settings) = (
-        Arc::clone(&components.router.limiter),
-        components.settings.watch(),
-    );
+    let limiter = Arc::clone(&components.router.limiter);
+    let mut settings = components.settings.watch();
     limiter.configure(settings.borrow_and_update().rates);
     tasks.spawn("rates", async move {
         while settings.changed().await.is_ok() {

@@ -105,11 +105,8 @@ pub(crate) async fn note(dir: &DataDir, now_ms: u64) {
 /// Returns whether the wall clock jumped between the readings `then_ms` and `now_ms`. `passed` is
 /// the time that really elapsed between them.
 fn clock_jumped(then_ms: u64, now_ms: u64, passed: Duration) -> bool {
-    let (then, now) = (
-        Duration::from_millis(then_ms),
-        Duration::from_millis(now_ms),
-    );
-    now.abs_diff(then.saturating_add(passed)) > Duration::from_millis(CLOCK_TOLERANCE_MS)
+    let expected = Duration::from_millis(then_ms).saturating_add(passed);
+    Duration::from_millis(now_ms).abs_diff(expected) > Duration::from_millis(CLOCK_TOLERANCE_MS)
 }
 
 #[cfg(test)]

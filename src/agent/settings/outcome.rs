@@ -17,10 +17,8 @@ pub(crate) fn store(outcome: &Result<(), String>) {
         return;
     };
     let path = Path::new(&dir).join(RELOAD_OUTCOME);
-    let (partial, text) = (
-        path.with_extension("new"),
-        outcome.clone().err().unwrap_or_default(),
-    );
+    let partial = path.with_extension("new");
+    let text = outcome.clone().err().unwrap_or_default();
     if let Err(error) =
         std::fs::write(&partial, text).and_then(|()| std::fs::rename(&partial, &path))
     {

@@ -92,10 +92,8 @@ fn flapping(components: &Components) -> Option<Warning> {
 async fn not_listening(components: &Components) -> Option<Warning> {
     let probed = components.services.passing_by_address();
     probed.first()?;
-    let (node, own) = (
-        components.config.advertise_addr,
-        components.host.addresses(),
-    );
+    let node = components.config.advertise_addr;
+    let own = components.host.addresses();
     let mut suspects: Vec<_> = probed
         .iter()
         .filter(|(service, checked)| checks_elsewhere(service, *checked, node, &own))

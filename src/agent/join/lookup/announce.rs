@@ -54,10 +54,8 @@ impl Announcement {
             let domain = query.value("domain").unwrap_or("local").trim_matches('.');
             let name = |text: String| Name::from_utf8(format!("{text}{domain}.")).ok();
             let instance = name(format!("quorate-{node}.{service}."))?;
-            let (service, host) = (
-                name(format!("{service}."))?,
-                name(format!("quorate-{node}."))?,
-            );
+            let service = name(format!("{service}."))?;
+            let host = name(format!("quorate-{node}."))?;
             Some([
                 (service, RData::PTR(PTR(instance.clone()))),
                 (

@@ -242,10 +242,8 @@ impl CredentialRenewer {
 
     /// Whether this client's own cluster has refused it. A successor may only be holding it back.
     fn is_final(&self, failure: &JoinFailure) -> bool {
-        let (members, own) = (
-            self.components.gossip.servers(),
-            self.components.membership.cluster(),
-        );
+        let members = self.components.gossip.servers();
+        let own = self.components.membership.cluster();
         failure.is_refusal
             && alive_servers(&members)
                 .any(|(it, role)| failure.server == Some(role.rpc_addr) && it.info.cluster == own)

@@ -276,10 +276,8 @@ fn waiting_clients(components: &Components, evidence: &Evidence) -> Vec<SocketAd
 
 /// The gossip addresses and server ports of the servers that raft or gossip knows, alive or not.
 fn known_servers(components: &Components) -> BTreeMap<SocketAddr, SocketAddr> {
-    let (peers, port) = (
-        components.raft_view.borrow().peers.clone(),
-        components.config.ports.serf_lan,
-    );
+    let peers = components.raft_view.borrow().peers.clone();
+    let port = components.config.ports.serf_lan;
     let in_raft = peers
         .into_iter()
         .map(|(_, to)| (SocketAddr::new(to.ip(), port), to));
@@ -315,12 +313,8 @@ async fn fetch_keys(components: &Components, evidence: &Evidence, has_mismatch: 
     let is_alive =
         |addr: &SocketAddr| alive(&members).any(|member| member.info.gossip_addr == *addr);
     let listed = evidence.listed.iter().filter(|it| !known.contains_key(it));
-    let listed = listed.map(|it| {
-        (
-            *it,
-            SocketAddr::new(it.ip(), components.config.ports.server),
-        )
-    });
+    let port = components.config.ports.server;
+    let listed = listed.map(|it| (*it, SocketAddr::new(it.ip(), port)));
     let all = listed.chain(known.clone());
     let mut targets: Vec<_> = all.filter(|(addr, _)| !is_alive(addr)).collect();
     targets.shuffle(&mut rand::rng());

@@ -63,10 +63,8 @@ impl Connection for Inbound {
     }
 
     fn bootstrap<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Response> {
-        let (from, peers) = (
-            self.caller.remote.party.node_id,
-            &self.port.components.peers,
-        );
+        let from = self.caller.remote.party.node_id;
+        let peers = &self.port.components.peers;
         peers.table(|table, now| table.note_bootstrap_message(from, now));
         let answer = self.port.server.bootstrap.answer(from, message);
         answer

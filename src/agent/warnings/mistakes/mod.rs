@@ -231,10 +231,8 @@ pub(super) fn several_bootstrap(components: &Components) -> Option<Warning> {
 /// The other server still gossips, but cannot report. Without a leader, readiness names the fault.
 pub(super) fn server_tls_mismatch(components: &Components) -> Option<Warning> {
     components.raft_view.borrow().leader?;
-    let (servers, failures) = (
-        components.gossip.servers(),
-        components.tls.troubles(TLS_FRESH),
-    );
+    let servers = components.gossip.servers();
+    let failures = components.tls.troubles(TLS_FRESH);
     alive_servers(&servers).find_map(|(member, role)| {
         let failure = failures.iter().find(|it| {
             !it.is_caller && it.addr == role.rpc_addr && components.tls.is_mismatch(&it.fault)
