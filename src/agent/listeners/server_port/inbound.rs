@@ -138,47 +138,33 @@ impl Connection for Inbound {
     }
 
     fn predecessors(&self) -> Response {
-        let ServerPort {
-            components, server, ..
-        } = &*self.port;
+        let components = &self.port.components;
+        let has_leader = self.port.server.raft.status().leader.is_some();
         Response::Predecessors(Offer {
             cluster: components.membership.cluster(),
             // A server that may have been replaced must keep no client from following its successor.
-            has_leader: server.raft.status().leader.is_some()
-                && !components.backups.may_be_replaced(),
+            has_leader: has_leader && !components.backups.may_be_replaced(),
             predecessors: components.membership.predecessors(),
         })
     }
 
     fn backup_view(&self) -> Response {
-        let view = self
-            .port
-            .components
-            .backups
-            .view(self.port.server.raft.status().id);
-        Response::BackupView(Box::new(view))
+        let own = self.port.server.raft.status().id;
+        Response::BackupView(Box::new(self.port.components.backups.view(own)))
     }
 
     /// Only a server with a verified certificate gets the keys, and a node whose enrolment includes them.
     fn gossip_keys(&self) -> Response {
-        let ServerPort {
-            components, server, ..
-        } = &*self.port;
+        let (components, issuer) = (&self.port.components, self.port.server.local.issuer());
         if self.caller.certified == Certified::Node {
-            if !server
-                .local
-                .issuer()
-                .gives_keys_to(self.caller.remote.party.name.as_str())
-            {
+            if !issuer.gives_keys_to(self.caller.remote.party.name.as_str()) {
                 return failed("this node was issued only a certificate");
             }
         } else if components.tls.lets_plain_be_server() {
             return failed("this server does not verify other servers");
         }
-        Response::GossipKeys(gossip_keys::offer(
-            &components.gossip,
-            components.membership.cluster(),
-        ))
+        let cluster = components.membership.cluster();
+        Response::GossipKeys(gossip_keys::offer(&components.gossip, cluster))
     }
 }
 

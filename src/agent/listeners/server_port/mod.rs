@@ -10,7 +10,7 @@ use bytes::Bytes;
 use ecow::{EcoString, eco_format};
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
-use quorate_api::{Edit, ErrorKind};
+use quorate_api::{ApiCaller, Edit, ErrorKind};
 use quorate_base::acl::Pass;
 use quorate_base::log::info;
 use quorate_base::tls::Fault;
@@ -23,6 +23,7 @@ use quorate_server::protocol::upgrade::check_sender;
 use quorate_server::protocol::wan::{Target, WanRequest};
 use quorate_server::protocol::{self, Envelope, Request, Response};
 use quorate_server::rpc::{Caller, Certified, Dispatch, Lane, Refusal, Reply, Work};
+use quorate_server::serve::limits::write_turn;
 use quorate_server::serve::local::Local;
 use quorate_state::Command;
 
@@ -44,7 +45,7 @@ impl ServerPort {
     fn start(
         self: Arc<Self>,
         caller: Caller,
-        mut user: quorate_api::ApiCaller,
+        mut user: ApiCaller,
         envelope: Envelope,
     ) -> Result<Reply, Refusal> {
         let request = envelope.request.bounded();
@@ -56,10 +57,7 @@ impl ServerPort {
         // Any machine that can join could otherwise be the first to ask for the management token.
         if matches!(request, Request::Acl(Edit::Bootstrap(_))) && !self.is_peer(&caller) {
             let why = ": run `quorate acl bootstrap` on a server of this datacenter";
-            return Ok(reply(ready(Response::Failed(NodeError::of_kind(
-                ErrorKind::Denied,
-                why,
-            )))));
+            return Ok(failure(NodeError::of_kind(ErrorKind::Denied, why)));
         }
         if row.class == Class::Direct {
             let connection = Inbound { port: self, caller };
@@ -87,7 +85,7 @@ impl ServerPort {
                 let served = serve(self, user, envelope.is_last_hop, request);
                 reply(served.inspect(move |_| drop(room)))
             }
-            Err(error) => reply(ready(Response::Failed(error))),
+            Err(error) => failure(error),
         })
     }
 
@@ -130,11 +128,8 @@ impl ServerPort {
             member.status == MemberStatus::Alive
                 && (1..member.info.generation).contains(&party.generation)
         };
-        self.components
-            .gossip
-            .roster()
-            .get(party.node_id)
-            .is_some_and(is_later)
+        let roster = self.components.gossip.roster();
+        roster.get(party.node_id).is_some_and(is_later)
     }
 
     /// Like [`Self::start`], after checking which datacenter a request comes from and is for.
@@ -144,7 +139,7 @@ impl ServerPort {
     fn start_for(
         self: Arc<Self>,
         caller: Caller,
-        (target, mut user, mut envelope): (Option<Target>, quorate_api::ApiCaller, Envelope),
+        (target, mut user, mut envelope): (Option<Target>, ApiCaller, Envelope),
     ) -> Result<Reply, Refusal> {
         let from = &caller.remote.party.datacenter;
         let wan = self.components.router.datacenters();
@@ -154,31 +149,24 @@ impl ServerPort {
             let greeting = wan.greet(hello, is_proven && hello.claim.name == *from);
             return Ok(reply(ready(Response::Greeting(Box::new(greeting)))));
         }
-        let is_own = *from == self.components.config.datacenter;
+        let own = &self.components.config.datacenter;
+        let is_own = from == own;
         let Some(target) = target else {
             if is_own {
                 user.is_server =
                     (user.is_server || is_probe(&user, &envelope)) && self.is_server(&caller);
                 return self.start(caller, user, envelope);
             }
-            return Err(Refusal::new(format!(
-                "this server is in the datacenter {}, not in {from}",
-                self.components.config.datacenter
-            )));
+            let why = format!("this server is in the datacenter {own}, not in {from}");
+            return Err(Refusal::new(why));
         };
-        if matches!(
-            envelope.request.row().class,
-            Class::Direct | Class::Internal
-        ) {
+        if let Class::Direct | Class::Internal = envelope.request.row().class {
             let text = "raft, bootstrap and enrolment requests do not cross datacenters";
-            let refused = Response::Failed(NodeError::Invalid(text.to_owned()));
-            return Ok(reply(ready(refused)));
+            return Ok(failure(NodeError::Invalid(text.to_owned())));
         }
         let refused = match (target.clusters, wan) {
             (None, _) if is_own => None,
-            (Some(clusters), Some(wan))
-                if target.datacenter == self.components.config.datacenter.as_str() =>
-            {
+            (Some(clusters), Some(wan)) if target.datacenter == own.as_str() => {
                 let refused = wan.admit_request(from, clusters, is_proven).err();
                 refused.or_else(|| {
                     self.lacks_leader(&envelope.request)
@@ -186,8 +174,7 @@ impl ServerPort {
                 })
             }
             _ => Some(Response::NotLinked(format!(
-                "a server of {} answers there",
-                self.components.config.datacenter
+                "a server of {own} answers there"
             ))),
         };
         if let Some(refused) = refused {
@@ -231,17 +218,11 @@ impl ServerPort {
 
     /// Refuses a caller whose address is not admitted. A certificate stands in for a private address.
     fn check_address(&self, caller: &Caller, request: &Request) -> Result<(), Refusal> {
-        let Components {
-            gossip,
-            tls,
-            config,
-            router,
-            ..
-        } = &*self.components;
+        let Components { gossip, tls, .. } = &*self.components;
         let ip = caller.remote.addr.ip().to_canonical();
-        let is_own = caller.remote.party.datacenter == config.datacenter;
+        let is_own = caller.remote.party.datacenter == self.components.config.datacenter;
         let is_known = || tls.takes_tls_only() || gossip.has_member_at(ip);
-        let (is_admitted, setting) = match router.datacenters() {
+        let (is_admitted, setting) = match self.components.router.datacenters() {
             Some(wan) if !is_own => (wan.admits(ip, request), "serf_wan_allowed_cidrs"),
             _ => (
                 gossip.trust().admits(ip, is_known),
@@ -276,7 +257,7 @@ impl Dispatch for ServerPort {
         let started = decoded.and_then(|(target, user, envelope)| {
             self.check_address(&caller, &envelope.request)?;
             if let Err(too_old) = self.check_version(&caller, &envelope.request) {
-                return Ok(reply(ready(Response::Failed(too_old))).into());
+                return Ok(failure(too_old).into());
             }
             let runtime = is_heavy(&envelope.request).then(runtime::for_users);
             let is_cancellable = matches!(
@@ -318,7 +299,7 @@ impl Dispatch for ServerPort {
 )]
 fn serve(
     port: Arc<ServerPort>,
-    user: quorate_api::ApiCaller,
+    user: ApiCaller,
     is_last_hop: bool,
     request: Request,
 ) -> impl Future<Output = Response> {
@@ -327,9 +308,7 @@ fn serve(
         let workers = router.workers().for_caller(&user);
         let due = tokio::time::Instant::now() + request.wait();
         let mut response = if is_last_hop {
-            match quorate_server::serve::limits::write_turn(&workers, Some(local), &user, &request)
-                .await
-            {
+            match write_turn(&workers, Some(local), &user, &request).await {
                 Ok(_turn) => local.answer(None, &user, &request).await,
                 Err(error) => Response::Failed(error),
             }
@@ -345,7 +324,7 @@ fn serve(
 fn forward(
     router: &Router,
     local: &Local,
-    user: quorate_api::ApiCaller,
+    user: ApiCaller,
     request: Request,
 ) -> impl Future<Output = Response> {
     // A client may know a server that has a leader, so do not hold its read at one that is cut
@@ -367,7 +346,7 @@ fn forward(
 }
 
 /// Whether a request may be another server's probe. Probes name no caller.
-const fn is_probe(user: &quorate_api::ApiCaller, envelope: &Envelope) -> bool {
+const fn is_probe(user: &ApiCaller, envelope: &Envelope) -> bool {
     envelope.is_last_hop
         && !user.is_sent()
         && matches!(
@@ -394,6 +373,10 @@ fn is_heavy(request: &Request) -> bool {
 fn reply(response: impl Future<Output = Response> + Send + 'static) -> Reply {
     let encoded = response.map(|response| protocol::encode(&response).map_err(malformed));
     encoded.boxed()
+}
+
+fn failure(error: NodeError) -> Reply {
+    reply(ready(Response::Failed(error)))
 }
 
 fn malformed(error: impl std::error::Error) -> Refusal {
