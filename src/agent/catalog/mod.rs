@@ -137,15 +137,10 @@ fn is_rejection(error: &NodeError) -> bool {
 
 impl Catalogue for AgentCatalog {
     fn node(&self) -> NodeInfo {
-        let Components {
-            gossip,
-            machine,
-            settings,
-            ..
-        } = &*self.components;
+        let (gossip, machine) = (&self.components.gossip, &self.components.machine);
         NodeInfo {
             locality: machine.location().locality.clone(),
-            ..own_node(gossip, machine, &settings.now())
+            ..own_node(gossip, machine, &self.components.settings.now())
         }
     }
 

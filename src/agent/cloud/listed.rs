@@ -26,11 +26,8 @@ const ADVICE: &str = "Set `cloud.provider` if this machine is in AWS, Azure, Goo
 
 /// `no_cloud` says why the machine's own cloud cannot be asked.
 pub(super) async fn learn_place(components: &Components, no_cloud: &str) {
-    let entries = components
-        .config
-        .retry_join
-        .iter()
-        .chain(components.config.start_join.iter());
+    let config = &components.config;
+    let entries = config.retry_join.iter().chain(config.start_join.iter());
     let queries: Vec<_> = entries
         .filter(|entry| JoinSource::is_query(entry))
         .collect();
@@ -38,7 +35,7 @@ pub(super) async fn learn_place(components: &Components, no_cloud: &str) {
         follow_enrolment(components, joiner, no_cloud).await;
     } else if components.is_server() && !queries.is_empty() {
         find_server(components, &queries).await;
-    } else if !components.config.enrolment.secure_join.lists_machines() {
+    } else if !config.enrolment.secure_join.lists_machines() {
         // A server with such a rule needs the setting to remove terminated clients.
         report(components, Err(Warning::new(no_cloud, ADVICE)));
     }
@@ -50,10 +47,8 @@ async fn follow_enrolment(components: &Components, joiner: &Joiner, no_cloud: &s
     while changes.changed().await.is_ok() {
         let machine = changes.borrow_and_update().machine.clone();
         if !joiner.stored.awaits_keys() {
-            report(
-                components,
-                machine.ok_or_else(|| Warning::new(no_cloud, ADVICE)),
-            );
+            let found = machine.ok_or_else(|| Warning::new(no_cloud, ADVICE));
+            report(components, found);
         }
     }
 }

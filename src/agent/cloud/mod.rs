@@ -79,12 +79,8 @@ async fn learn_place(components: &Components, cloud: &OwnCloud) {
         components.warn(WarningCode::CloudMetadataUnread, warning);
         let Err(error) = read else { return };
         let pause = PLACE_RETRY.backoff(components.peers.fleet(), failures);
-        sleep(
-            pause
-                .mul_f64(rand::random_range(0.5..=1.0))
-                .max(retry_after(&error)),
-        )
-        .await;
+        let pause = pause.mul_f64(rand::random_range(0.5..=1.0));
+        sleep(pause.max(retry_after(&error))).await;
     }
 }
 

@@ -166,12 +166,7 @@ impl Notices<'_> {
 
     /// Brings the log, the warning and the check in line with a notice, or with the end of the last.
     fn show(&self, shown: Option<&Shown>, now: Duration) {
-        let Components {
-            why,
-            services,
-            host,
-            ..
-        } = self.components;
+        let Components { why, services, .. } = self.components;
         let Some(Shown {
             notice,
             stage,
@@ -182,8 +177,8 @@ impl Notices<'_> {
             why.warnings.set(WarningCode::CloudNotice, None);
             return services.set_cloud_notice(None, None);
         };
-        let at_ms = host
-            .now_ms()
+        let now_ms = self.components.host.now_ms();
+        let at_ms = now_ms
             .saturating_add(millis(notice.at))
             .saturating_sub(millis(now));
         let event = if notice.is_standby {

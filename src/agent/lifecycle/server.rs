@@ -201,12 +201,8 @@ pub(crate) async fn open(config: &Config, base: &Base, rules: Rules) -> Result<S
     let raft = Raft::start(settings, raft_id, storage, Arc::new(transport), wall).await?;
     check_log(base, &ledger_store, &raft).await?;
     // A development agent with a join address is meant for that cluster, which may start later.
-    let has_sources = config
-        .retry_join
-        .iter()
-        .chain(config.start_join.iter())
-        .next()
-        .is_some();
+    let sources = config.retry_join.iter().chain(config.start_join.iter());
+    let has_sources = sources.count() > 0;
     let waits_for_peers = config.dev && !config.bootstrap && has_sources;
     let role = ServerRole {
         raft_id,

@@ -273,11 +273,8 @@ impl Node for AgentNode {
     }
 
     fn show_restore(&self, taken_ms: Option<u64>) {
-        show_manual_restore(
-            &self.components.why.warnings,
-            self.components.clock.now_ms(),
-            taken_ms,
-        );
+        let now_ms = self.components.clock.now_ms();
+        show_manual_restore(&self.components.why.warnings, now_ms, taken_ms);
     }
 
     fn backups(&self) -> Pending<'_, backups::Report> {

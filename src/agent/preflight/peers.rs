@@ -270,18 +270,9 @@ fn pool(subject: &Subject, tls: &Tls) -> Pool {
     let config = &subject.config;
     let (_no_cluster, cluster) = watch::channel(None);
     let node_id = NodeId::random(rand::random());
-    let identity = Identity::new(
-        node_id,
-        config.node_name.clone(),
-        config.datacenter.clone(),
-        cluster,
-    );
-    Pool::new(
-        None,
-        Arc::clone(&subject.host),
-        identity.proven_by(tls.clone()),
-        Limits::default(),
-    )
+    let (name, datacenter) = (config.node_name.clone(), config.datacenter.clone());
+    let identity = Identity::new(node_id, name, datacenter, cluster).proven_by(tls.clone());
+    Pool::new(None, Arc::clone(&subject.host), identity, Limits::default())
 }
 
 /// Sends a request that changes nothing.

@@ -12,14 +12,8 @@ pub(super) async fn check(subject: &Subject, secrets: Option<&Secrets>) -> Vec<C
     if !subject.is_server() {
         return Vec::new();
     }
-    let stores = secrets.and_then(|secrets| {
-        Stores::new(
-            &secrets.config,
-            &secrets.tls,
-            subject.directory.io(),
-            &subject.queries,
-        )
-    });
+    let (io, queries) = (subject.directory.io(), &subject.queries);
+    let stores = secrets.and_then(|it| Stores::new(&it.config, &it.tls, io, queries));
     let keys = stores.as_ref().map(Stores::keys);
     let trials: Vec<_> = subject
         .config
@@ -44,14 +38,8 @@ async fn try_place(
     keys: Option<&Keys>,
 ) -> Vec<CheckResult> {
     let datacenter = subject.config.datacenter.as_str();
-    let bucket = match Bucket::open_datacenter(
-        location,
-        datacenter,
-        subject.directory.io(),
-        &subject.queries,
-    )
-    .await
-    {
+    let (io, queries) = (subject.directory.io(), &subject.queries);
+    let bucket = match Bucket::open_datacenter(location, datacenter, io, queries).await {
         Ok(bucket) => bucket,
         Err(error) => return vec![failed(Check::Store, &error)],
     };

@@ -102,12 +102,7 @@ impl Stopped<'_> {
     }
 
     async fn store(&self) -> Result<(), BucketError> {
-        let Self {
-            components,
-            raft,
-            stores,
-            ..
-        } = *self;
+        let (components, raft, stores) = (self.components, self.raft, self.stores);
         let (state, term) = match self.last_entry {
             Some((index, term)) => (self.state_after(index).await?, term),
             // Only a leader has applied all that was acknowledged.

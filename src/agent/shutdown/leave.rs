@@ -315,13 +315,8 @@ impl Components {
     /// Whether the server at `addr` leads a configuration without `own`. A leader shows another server
     /// its configuration only once that is committed.
     async fn leads_without(&self, addr: SocketAddr, own: RaftId) -> bool {
-        let caller = ApiCaller::server();
-        let asked = call::raft_configuration(false).send_for(
-            &caller,
-            self.router.pool(),
-            addr,
-            ANSWER_TIMEOUT,
-        );
+        let (caller, pool) = (ApiCaller::server(), self.router.pool());
+        let asked = call::raft_configuration(false).send_for(&caller, pool, addr, ANSWER_TIMEOUT);
         asked.await.is_ok_and(|found| {
             // A leader that has lost its quorum names none, and its configuration may be outdated.
             found.peers.iter().any(|peer| peer.is_leader)

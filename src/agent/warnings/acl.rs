@@ -127,15 +127,11 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
 
 /// Whether the agent's token is gone, and its sync has not noticed that because nothing has changed.
 async fn has_lost_agent_token(components: &Components) -> bool {
-    let caller = components
-        .access
-        .identify(&ApiCaller::of(TokenSetting::Agent));
+    let access = &components.access;
+    let caller = access.identify(&ApiCaller::of(TokenSetting::Agent));
     !caller.is_anonymous()
         && !components.services.is_agent_token_refused()
-        && (components
-            .access
-            .authorizer(caller, Resolution::Cached)
-            .await)
+        && (access.authorizer(caller, Resolution::Cached).await)
             .is_err_and(|error| error.kind() == ErrorKind::UnknownToken)
 }
 

@@ -91,11 +91,8 @@ impl Source {
             let output = super::run_command(&config).await;
             self.was_slow = began.elapsed() > PATIENCE / 2;
             (self.ran_at, self.is_asked) = (Instant::now(), false);
-            take(
-                components,
-                output.map_err(|why| format!("cannot be fetched: {why}")),
-            )
-            .await
+            let file = output.map_err(|why| format!("cannot be fetched: {why}"));
+            take(components, file).await
         } else {
             return;
         };
