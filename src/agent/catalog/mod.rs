@@ -24,7 +24,6 @@ use quorate_services::{CatalogFor, Catalogue, Services};
 use quorate_state::{
     Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,
 };
-use rand::RngExt as _;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -223,7 +222,7 @@ pub(crate) async fn sync_on_changes(
         if now != known {
             known = now;
             let pause = SYNC_JITTER.at(components.peers.fleet());
-            due.get_or_insert_with(|| Instant::now() + pause.mul_f64(rand::rng().random()));
+            due.get_or_insert_with(|| Instant::now() + pause.mul_f64(rand::random()));
         }
     }
 }

@@ -13,7 +13,6 @@ use quorate_base::types::{Address, NodeId, chain};
 use quorate_enrol::{JoinFailure, Joiner};
 use quorate_gossip::{Gossip, GossipError, JoinReport};
 use quorate_providers::Kind;
-use rand::RngExt as _;
 use tokio_util::sync::CancellationToken;
 
 use super::lookup::{Listed, Lookup, Source, Unresolved};
@@ -276,7 +275,7 @@ const fn reason(error: &GossipError) -> Reason {
 /// Draws a random duration from a window.
 pub(super) fn random_delay(window: Window) -> Duration {
     if window.from < window.to {
-        rand::rng().random_range(window.from..=window.to)
+        rand::random_range(window.from..=window.to)
     } else {
         window.from
     }

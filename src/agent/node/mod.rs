@@ -17,8 +17,7 @@ use futures_util::future::{BoxFuture, join_all};
 use quorate_api::audit::AgentChange;
 use quorate_api::enrolment::Operation;
 use quorate_api::fleet::{FleetOverview, NodeCount};
-use quorate_api::node::Pending;
-use quorate_api::node::{Chunks, StreamedKeys};
+use quorate_api::node::{Chunks, Pending, StreamedKeys};
 use quorate_api::wan::Wan;
 use quorate_api::{
     AccessControl, ApiCaller, ErrorKind, Outcome, Reading, Select, Selected, Workers, backups,

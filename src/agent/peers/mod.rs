@@ -17,7 +17,6 @@ use quorate_gossip::Gossip;
 use quorate_gossip::members::other_servers;
 use quorate_server::rpc::Pool;
 use quorate_state::RemovalEntry;
-use rand::RngExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -87,7 +86,7 @@ impl Peers {
         let (table, known) = &mut *lock(&self.table);
         let (members, now) = (self.gossip.servers(), self.now());
         if !Arc::ptr_eq(known, &members) {
-            table.set_members(&members, self.own, now, |n| rand::rng().random_range(0..=n));
+            table.set_members(&members, self.own, now, |n| rand::random_range(0..=n));
             *known = members;
         }
         work(table, now)

@@ -6,8 +6,7 @@ use std::net::SocketAddr;
 
 use quorate_autojoin::why::loopback_warning;
 use quorate_base::datadir::DataDir;
-use quorate_base::host::Real;
-use quorate_base::host::is_caused_by;
+use quorate_base::host::{Real, is_caused_by};
 use quorate_base::types::chain;
 use quorate_config::{ApiPlace, Config};
 use quorate_directory::Directory;

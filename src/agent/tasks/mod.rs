@@ -5,7 +5,6 @@
 
 pub(crate) mod runtime;
 
-use std::future::Future;
 use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt as _;

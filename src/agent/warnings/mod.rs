@@ -21,10 +21,8 @@ use std::sync::Arc;
 
 use quorate_api::Reader;
 use quorate_api::warnings::TICK;
-use quorate_base::host::every;
-use quorate_base::host::run_blocking;
-use quorate_base::types::Warning;
-use quorate_base::types::WarningCode as Code;
+use quorate_base::host::{every, run_blocking};
+use quorate_base::types::{Warning, WarningCode as Code};
 use quorate_enrol::Issuer;
 
 use self::mistakes::{risks, versions};

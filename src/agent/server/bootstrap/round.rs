@@ -12,7 +12,6 @@ use quorate_base::types::{ClusterId, RaftId, Reason, join_with};
 use quorate_raft::Peer;
 use quorate_server::protocol::call;
 use quorate_server::rpc::Pool;
-use rand::RngExt as _;
 use tokio::time::{Instant, timeout_at};
 
 use super::{ASK_DEADLINE, BootstrapDriver, BootstrapError, Gate, Plan, messages};
@@ -103,7 +102,7 @@ impl BootstrapDriver {
         let most = BACKOFF_MIN
             .saturating_mul(2_u32.saturating_pow(failures.all))
             .min(BACKOFF_MAX);
-        let pause = rand::rng().random_range(Duration::ZERO..=most);
+        let pause = rand::random_range(Duration::ZERO..=most);
         failures.backoff = Some((Instant::now() + pause, self.readiness()));
         Ok(())
     }
