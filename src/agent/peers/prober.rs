@@ -257,10 +257,11 @@ async fn ask_reason(peers: &Peers, servers: &[Probe]) -> bool {
 
 async fn send(peers: &Peers, pool: &Pool, probe: Probe) {
     let sent = peers.now();
+    // `kind_of` takes only a failed TLS handshake for a refusal.
+    let is_refused = |error: &RpcError| kind_of(error) == ExchangeFailureKind::Refused;
     let result = ask(peers, pool, probe).await.map_err(|error| Failure {
         error: chain(&error),
-        // `kind_of` takes only a failed TLS handshake for a refusal.
-is_tls: matches!(&error, CallError::Rpc(rpc) if kind_of(rpc) == ExchangeFailureKind::Refused),
+        is_tls: matches!(&error, CallError::Rpc(rpc) if is_refused(rpc)),
     });
     peers.table(|table, now| table.record(probe, result, sent, now));
 }

@@ -160,7 +160,8 @@ impl ServerPort {
             let why = format!("this server is in the datacenter {own}, not in {from}");
             return Err(Refusal::new(why));
         };
-        if let Class::Direct | Class::Internal = envelope.request.row().class {
+        let class = envelope.request.row().class;
+        if matches!(class, Class::Direct | Class::Internal) {
             let text = "raft, bootstrap and enrolment requests do not cross datacenters";
             return Ok(failure(NodeError::Invalid(text.to_owned())));
         }
