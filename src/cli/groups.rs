@@ -1,11 +1,11 @@
 //! `secure-join admit` and `secure-join groups`: the groups of machines that the cluster stores.
 
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
 use quorate_http::Client;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
@@ -94,7 +94,8 @@ struct Edit {
     drop_token: Option<String>,
 }
 
-#[derive(Debug, clap::Args)]
+// The API takes these as conditions, under the names of the fields.
+#[derive(Debug, Serialize, clap::Args)]
 struct Identity {
     /// Admit the machines with a cloud identity, which need no token
     #[arg(long, value_name = "PLATFORM", value_parser = ["aws", "azure", "gce", "k8s"])]
@@ -110,6 +111,7 @@ struct Identity {
 
     /// aws: the partition, if it is not aws
     #[arg(long, value_name = "NAME", requires = "platform")]
+    #[serde(rename = "partition")]
     aws_partition: Option<String>,
 
     /// aws: the URL at which the servers reach STS, such as a VPC endpoint
@@ -134,6 +136,7 @@ struct Identity {
 
     /// k8s: the pods' namespace
     #[arg(long, value_name = "NAME", requires = "platform")]
+    #[serde(rename = "namespace")]
     k8s_namespace: Option<String>,
 
     /// gce: the email address of the service account; k8s: its name
@@ -206,28 +209,11 @@ impl Admit {
 
     fn body(&self) -> Result<Value, String> {
         let Self { edit, identity, .. } = self;
-        let conditions = [
-            ("machines", &edit.machines),
-            ("name", &edit.node),
-            ("name_prefix", &edit.node_prefix),
-            ("platform", &identity.platform),
-            ("account", &identity.account),
-            ("role", &identity.role),
-            ("partition", &identity.aws_partition),
-            ("sts_endpoint", &identity.sts_endpoint),
-            ("tenant", &identity.tenant),
-            ("subscription", &identity.subscription),
-            ("object_id", &identity.object_id),
-            ("project", &identity.project),
-            ("namespace", &identity.k8s_namespace),
-            ("service_account", &identity.service_account),
-            ("audience", &identity.audience),
-            ("issuer", &identity.issuer),
-        ];
-        let conditions: BTreeMap<_, _> = conditions
-            .into_iter()
-            .filter(|(_, value)| value.is_some())
-            .collect();
+        let mut conditions = json!(identity).as_object().cloned().unwrap_or_default();
+        conditions.insert("machines".to_owned(), json!(edit.machines));
+        conditions.insert("name".to_owned(), json!(edit.node));
+        conditions.insert("name_prefix".to_owned(), json!(edit.node_prefix));
+        conditions.retain(|_, value| !value.is_null());
         let token = edit.join_token_file.as_deref().map(|path| {
             let token = read_token(path).map_err(|why| format!("{} {why}", path.display()));
             token.map(|token| token.reveal())

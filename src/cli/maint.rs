@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_base::types::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
-use serde::Deserialize;
 
 use super::connect::AgentOptions;
+use super::status::Check;
 use super::{Failure, World};
 
 /// Show or change the maintenance mode of the agent's node and services
@@ -31,18 +31,6 @@ pub(super) struct Maint {
 
     #[command(flatten)]
     agent: AgentOptions,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Check {
-    #[serde(rename = "CheckID")]
-    id: String,
-    node: String,
-    notes: String,
-    #[serde(rename = "ServiceID")]
-    service_id: String,
-    service_name: String,
 }
 
 impl Maint {

@@ -8,7 +8,6 @@ use quorate_base::types::{ErrorKind, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use quorate_http::{AutopilotStateJson, Client, ClientError, Seen, WhyJson};
 use quorate_state::SERF_HEALTH;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -48,19 +47,20 @@ pub(super) struct Status {
     agent: AgentOptions,
 }
 
+/// A health check, as the API lists it.
 #[derive(Default, Serialize, serde::Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Check {
-    node: String,
+pub(super) struct Check {
+    pub(super) node: String,
     name: String,
     status: String,
     output: String,
-    notes: String,
+    pub(super) notes: String,
     #[serde(rename = "CheckID")]
-    id: String,
+    pub(super) id: String,
     #[serde(rename = "ServiceID")]
-    service_id: String,
-    service_name: String,
+    pub(super) service_id: String,
+    pub(super) service_name: String,
 }
 
 /// What the servers have answered, or why each part is unknown.
@@ -130,7 +130,7 @@ async fn watch_agent(client: &Client, done: &CancellationToken) -> Result<WhyJso
     let _ends_the_wait = done.clone().drop_guard();
     loop {
         let pause = sleep(PATIENCE);
-        let report: WhyJson = fetch(client, "/v1/agent/why", &[]).await?;
+        let report: WhyJson = client.get_json("/v1/agent/why", &[]).await?;
         if done.run_until_cancelled(pause).await.is_none() || !report.ready {
             return Ok(report);
         }
@@ -143,14 +143,17 @@ impl Cluster {
         let any_server = [("stale", "")];
         let only = [("node", node.unwrap_or_default())];
         let (state, critical, warning, backups, fleet) = tokio::join!(
-            until(done, fetch(client, "/v1/operator/autopilot/state", &[])),
+            until(done, client.get_json("/v1/operator/autopilot/state", &[])),
             until(
                 done,
-                fetch(client, "/v1/health/state/critical", &any_server)
+                client.get_json("/v1/health/state/critical", &any_server)
             ),
-            until(done, fetch(client, "/v1/health/state/warning", &any_server)),
-            until(done, fetch(client, "/v1/operator/backups", &[])),
-            until(done, fetch(client, "/v1/operator/fleet", &only)),
+            until(
+                done,
+                client.get_json("/v1/health/state/warning", &any_server)
+            ),
+            until(done, client.get_json("/v1/operator/backups", &[])),
+            until(done, client.get_json("/v1/operator/fleet", &only)),
         );
         done.cancel();
         Self {
@@ -286,14 +289,6 @@ async fn until<T>(
             ClientError::Status { body, .. } if !body.is_empty() => body,
             error => error.to_string(),
         })
-}
-
-async fn fetch<T: DeserializeOwned>(
-    client: &Client,
-    path: &str,
-    params: &[(&str, &str)],
-) -> Result<T, ClientError> {
-    client.get(path, "", params).await?.json()
 }
 
 fn servers(state: &AutopilotStateJson) -> Vec<Row> {

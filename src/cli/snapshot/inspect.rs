@@ -10,7 +10,7 @@ use quorate_base::acl::Kind;
 use quorate_base::host::run_blocking;
 use quorate_base::types::encoded_len;
 use quorate_http::archive::load_without_keys;
-use quorate_state::{Answer, ChecksOf, KvEntry, PreparedRead, Query, SessionsOf, State};
+use quorate_state::{Answer, ChecksOf, PreparedRead, Query, SessionsOf, State};
 use serde::Serialize;
 use serde_json::json;
 
@@ -69,16 +69,22 @@ impl Inspect {
                 part.unwrap_or_default()
             )
         };
-        let (mut types, mut prefixes) = (Tally::default(), self.by_prefix());
+        let has_details = self.kvdetails || self.kvdepth.is_some() || self.kvfilter.is_some();
+        // The details count the keys that begin with `filter` by their first `depth` segments.
+        let (filter, depth) = (self.kvfilter.unwrap_or_default(), self.kvdepth.unwrap_or(2));
+        let (mut types, mut keys) = (Tally::default(), has_details.then(Tally::default));
         let reading = run_blocking(move || {
             let archive = load_without_keys(compressed, usize::MAX, &mut |entry| {
                 types.add("KVS", [&entry]);
-                if let Some(prefixes) = &mut prefixes {
-                    prefixes.add(&entry);
+                if let Some(keys) = &mut keys
+                    && entry.key.starts_with(&filter)
+                {
+                    let segments: Vec<_> = entry.key.split('/').take(depth).collect();
+                    keys.add(&segments.join("/"), [&entry]);
                 }
                 Ok(())
             })?;
-            Ok((archive, types, prefixes.map(|prefixes| prefixes.tally)))
+            Ok((archive, types, keys))
         });
         let read = reporting(&mut world.out, reading, progress).await;
         let read = read.unwrap_or_else(|| Err(io::Error::from(io::ErrorKind::Interrupted)));
@@ -115,31 +121,6 @@ impl Inspect {
             world.out.line(format!("\n{}", report.text().trim_end()));
         }
         Ok(())
-    }
-
-    fn by_prefix(&self) -> Option<Prefixes> {
-        let is_wanted = self.kvdetails || self.kvdepth.is_some() || self.kvfilter.is_some();
-        is_wanted.then(|| Prefixes {
-            filter: self.kvfilter.clone().unwrap_or_default(),
-            depth: self.kvdepth.unwrap_or(2),
-            tally: Tally::default(),
-        })
-    }
-}
-
-/// Counts the keys that begin with `filter` by their first `depth` segments.
-struct Prefixes {
-    filter: String,
-    depth: usize,
-    tally: Tally,
-}
-
-impl Prefixes {
-    fn add(&mut self, entry: &KvEntry) {
-        if entry.key.starts_with(&self.filter) {
-            let segments: Vec<_> = entry.key.split('/').take(self.depth).collect();
-            self.tally.add(&segments.join("/"), [entry]);
-        }
     }
 }
 
