@@ -262,7 +262,7 @@ impl Groups {
         let header = [
             "Group", "Origin", "Nodes", "Running", "Grants", "Tokens", "Admits",
         ];
-        let mut rows = vec![header.map(str::to_owned).to_vec()];
+        let mut rows = Vec::new();
         for group in &groups {
             let digests =
                 names(group, "TokenDigests").map(|digest| format!("{digest:.DIGEST_SHOWN$}"));
@@ -275,10 +275,9 @@ impl Groups {
                 digests.collect::<Vec<_>>().join(","),
                 cell(group.get("Admits")),
             ];
-            let shown = row.map(|text| if text.is_empty() { "-".into() } else { text });
-            rows.push(shown.to_vec());
+            rows.push(row.map(|text| if text.is_empty() { "-".into() } else { text }));
         }
-        world.out.lines(table::columns(&rows));
+        world.out.lines(table::with_head(header, rows));
         Ok(())
     }
 }

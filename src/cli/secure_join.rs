@@ -390,7 +390,7 @@ async fn details(client: &Client) -> Result<String, ClientError> {
         "Method",
         "Problem",
     ];
-    let mut rows = vec![header.map(str::to_owned).to_vec()];
+    let mut rows = Vec::new();
     for node in &nodes {
         let text = |field| node.get(field).and_then(Value::as_str).unwrap_or("-");
         let is = |field| node.get(field) == Some(&Value::Bool(true));
@@ -410,9 +410,9 @@ async fn details(client: &Client) -> Result<String, ClientError> {
             text("Method"),
             text("Problem"),
         ];
-        rows.push(row.map(str::to_owned).to_vec());
+        rows.push(row.map(str::to_owned));
     }
-    Ok(table::columns(&rows).join("\n"))
+    Ok(table::with_head(header, rows).join("\n"))
 }
 
 pub(super) fn names(item: &Value, field: &str) -> impl Iterator<Item = String> {

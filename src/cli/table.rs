@@ -13,6 +13,15 @@ pub(super) fn columns(rows: &[Vec<String>]) -> Vec<String> {
     rows.iter().map(|row| line(row, &widths)).collect()
 }
 
+/// Like [`columns`], below a row of headings.
+pub(super) fn with_head<const N: usize>(
+    head: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> Vec<String> {
+    let all = std::iter::once(head.map(str::to_owned)).chain(rows);
+    columns(&all.map(Vec::from).collect::<Vec<_>>())
+}
+
 /// The width of a column's widest cell.
 pub(super) fn width(rows: &[Vec<String>], column: usize) -> usize {
     let cells = rows.iter().filter_map(|row| row.get(column));

@@ -5,7 +5,7 @@ use quorate_http::{
 };
 
 use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
-use crate::cli::format::{Format, print_json};
+use crate::cli::format::Format;
 use crate::cli::out::sanitize_line;
 use crate::cli::{Failure, World};
 
@@ -31,11 +31,7 @@ impl GetConfig {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let config = fetch_config(&client, &self.read.params()).await?;
-        if self.format.is_json() {
-            return print_json(&config, world);
-        }
-        world.out.line(shown(&config));
-        Ok(())
+        self.format.print(&config, shown(&config), world)
     }
 }
 
@@ -159,11 +155,7 @@ impl State {
         let state = client.get_json(path, &self.server.params()).await;
         let state: AutopilotStateJson =
             state.map_err(Failure::context("Error querying Autopilot state"))?;
-        if self.format.is_json() {
-            return print_json(&state, world);
-        }
-        world.out.line(pretty(&state));
-        Ok(())
+        self.format.print(&state, pretty(&state), world)
     }
 }
 
@@ -175,8 +167,8 @@ async fn fetch_config(
     config.map_err(Failure::context("Error querying Autopilot configuration"))
 }
 
-fn shown(config: &AutopilotConfigJson) -> String {
-    [
+fn shown(config: &AutopilotConfigJson) -> Vec<String> {
+    vec![
         format!("CleanupDeadServers = {}", config.cleanup_dead_servers),
         format!("LastContactThreshold = {}", config.last_contact_threshold),
         format!("MaxTrailingLogs = {}", config.max_trailing_logs),
@@ -192,10 +184,9 @@ fn shown(config: &AutopilotConfigJson) -> String {
         ),
         format!("UpgradeVersionTag = {:?}", config.upgrade_version_tag),
     ]
-    .join("\n")
 }
 
-fn pretty(state: &AutopilotStateJson) -> String {
+fn pretty(state: &AutopilotStateJson) -> Vec<String> {
     let mut lines = vec![
         format!("Healthy:                      {}", state.healthy),
         format!("Failure Tolerance:            {}", state.failure_tolerance),
@@ -209,7 +200,7 @@ fn pretty(state: &AutopilotStateJson) -> String {
     lines.extend(state.voters.iter().map(|id| format!("   {id}")));
     lines.push("Servers:".to_owned());
     lines.extend(state.servers.values().flat_map(server));
-    lines.join("\n")
+    lines
 }
 
 fn server(server: &AutopilotServerJson) -> Vec<String> {

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::format::{Format, print_json};
-use crate::cli::table::columns;
+use crate::cli::table::with_head;
 use crate::cli::{Failure, World};
 
 const LIMITS: &str = "/v1/operator/limits";
@@ -244,10 +244,9 @@ fn additions(report: &Report) -> Vec<String> {
 
 /// An empty line and a table, unless it has no rows.
 fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Vec<String> {
-    let all = [head.map(str::to_owned)].into_iter().chain(rows);
-    let all: Vec<Vec<String>> = all.map(Vec::from).collect();
-    if all.len() == 1 {
+    let lines = with_head(head, rows);
+    if lines.len() == 1 {
         return Vec::new();
     }
-    [vec![String::new()], columns(&all)].concat()
+    [vec![String::new()], lines].concat()
 }

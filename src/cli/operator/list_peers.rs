@@ -3,7 +3,7 @@
 use quorate_http::{RaftConfigurationJson, RaftServerJson};
 
 use crate::cli::connect::{AgentOptions, ReadOptions};
-use crate::cli::format::{Format, print_json};
+use crate::cli::format::Format;
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
 
@@ -31,11 +31,8 @@ impl ListPeers {
         let configuration = client.get_json(path, &self.read.params()).await;
         let configuration: RaftConfigurationJson =
             configuration.map_err(Failure::context(failed))?;
-        if self.format.is_json() {
-            return print_json(&configuration, world);
-        }
-        world.out.lines(columns(&rows(&configuration.servers)));
-        Ok(())
+        let lines = columns(&rows(&configuration.servers));
+        self.format.print(&configuration, lines, world)
     }
 }
 

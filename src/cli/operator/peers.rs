@@ -35,12 +35,9 @@ impl RemovePeer {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let fail = |why: String| Failure::new(format!("Error removing peer: {why}"));
         let filled = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
-        let (named, value, removed) = match (filled(&self.address), filled(&self.id)) {
-            (Some(address), None) => {
-                let removed = format!("Removed peer with address {address:?}");
-                ("address", address, removed)
-            }
-            (None, Some(id)) => ("id", id.clone(), format!("Removed peer with id {id:?}")),
+        let (named, value) = match (filled(&self.address), filled(&self.id)) {
+            (Some(address), None) => ("address", address),
+            (None, Some(id)) => ("id", id),
             (None, None) => {
                 let why = "an address or id is required for the peer to remove";
                 return Err(fail(why.to_owned()));
@@ -54,6 +51,7 @@ impl RemovePeer {
         params.push((named, &value));
         let response = client.delete("/v1/operator/raft/peer", "", &params).await;
         response.map_err(|error| fail(error.to_string()))?;
+        let removed = format!("Removed peer with {named} {value:?}");
         world.out.line(removed);
         Ok(())
     }

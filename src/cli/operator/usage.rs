@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cli::connect::{AgentOptions, ReadOptions};
 use crate::cli::format::{Format, print_json};
-use crate::cli::table::columns;
+use crate::cli::table::with_head;
 use crate::cli::{Failure, World};
 
 /// Count services, their instances, and nodes
@@ -116,11 +116,7 @@ fn table(
     head: [&str; 2],
     counts: impl IntoIterator<Item = (String, usize)>,
 ) -> String {
-    let mut rows = vec![head.map(str::to_owned).to_vec()];
-    rows.extend(
-        counts
-            .into_iter()
-            .map(|(name, count)| vec![name, count.to_string()]),
-    );
-    format!("{title}\n{}", columns(&rows).join("\n"))
+    let row = |(name, count): (String, usize)| [name, count.to_string()];
+    let lines = with_head(head, counts.into_iter().map(row));
+    format!("{title}\n{}", lines.join("\n"))
 }

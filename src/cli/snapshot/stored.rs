@@ -21,7 +21,7 @@ use crate::cli::connect::AgentOptions;
 use crate::cli::format::{Format, print_json};
 use crate::cli::progress::Progress;
 use crate::cli::secret_file::Place;
-use crate::cli::table::columns;
+use crate::cli::table::with_head;
 use crate::cli::{Failure, Out, World};
 
 /// The endpoint at which a server lends its store.
@@ -305,11 +305,7 @@ impl List {
             world.out.problem("The store has no backup");
             return Ok(());
         }
-        let mut rows = vec![
-            ["Stored", "Size", "Cluster", "URL"]
-                .map(str::to_owned)
-                .to_vec(),
-        ];
+        let mut rows = Vec::new();
         for backup in all {
             let size = bytes::format(backup.bytes.try_into().unwrap_or(usize::MAX));
             let state = if backup.replaced {
@@ -317,9 +313,10 @@ impl List {
             } else {
                 "current"
             };
-            rows.push(vec![backup.stored, size, state.to_owned(), backup.url]);
+            rows.push([backup.stored, size, state.to_owned(), backup.url]);
         }
-        world.out.lines(columns(&rows));
+        let head = ["Stored", "Size", "Cluster", "URL"];
+        world.out.lines(with_head(head, rows));
         Ok(())
     }
 }
