@@ -65,13 +65,10 @@ pub(super) fn mounted(next: &Config, root: &Path) -> Result<(), String> {
 /// Beside a running agent, `preflight` takes every busy port for one of that agent.
 pub(super) fn free_ports(current: &Config, next: &Config) -> Result<(), String> {
     let held: Vec<u16> = listeners(current).iter().map(SocketAddr::port).collect();
-    for addr in listeners(next)
-        .into_iter()
-        .filter(|addr| !held.contains(&addr.port()))
-    {
-        if let Some(error) = TcpListener::bind(addr)
-            .err()
-            .filter(|error| error.kind() == ErrorKind::AddrInUse)
+    for addr in listeners(next) {
+        if !held.contains(&addr.port())
+            && let Err(error) = TcpListener::bind(addr)
+            && error.kind() == ErrorKind::AddrInUse
         {
             return Err(format!(
                 "cannot listen on {addr}: {}",
@@ -85,13 +82,9 @@ pub(super) fn free_ports(current: &Config, next: &Config) -> Result<(), String> 
 fn listeners(config: &Config) -> Vec<SocketAddr> {
     let mut addrs = vec![config.gossip_bind()];
     addrs.extend((config.mode == Mode::Server).then(|| config.server_bind()));
-    addrs.extend(
-        config
-            .dns
-            .addrs
-            .iter()
-            .filter_map(|ip| Some(SocketAddr::new(*ip, config.dns.port?))),
-    );
+    if let Some(port) = config.dns.port {
+        addrs.extend(config.dns.addrs.iter().map(|ip| SocketAddr::new(*ip, port)));
+    }
     for port in config.api_ports() {
         if let ApiPlace::Tcp(addr) = port.place {
             addrs.push(addr);

@@ -196,7 +196,7 @@ pub(super) fn below(root: &Path, path: &str) -> PathBuf {
     root.join(path.trim_start_matches('/'))
 }
 
-const fn file(path: PathBuf, content: Vec<u8>, kind: Kind) -> File {
+pub(super) const fn file(path: PathBuf, content: Vec<u8>, kind: Kind) -> File {
     File {
         path,
         content,

@@ -6,7 +6,6 @@ use std::os::unix::fs::{PermissionsExt as _, chown, symlink};
 use std::path::Path;
 use std::process::Output;
 
-use quorate_agent::is_member;
 use quorate_agent::preflight::{Check, CheckResult, Outcome};
 use serde::Deserialize;
 use tempfile::{NamedTempFile, TempPath};
@@ -14,7 +13,7 @@ use tokio::process::Command;
 
 use super::change::{Change, Kind, Owner};
 use super::plan::Plan;
-use super::{CONFIG_DIR, USER, VARIABLES, service};
+use super::{CONFIG_DIR, USER, VARIABLES, is_member, service};
 use crate::cli::World;
 use crate::cli::process::command_as;
 
@@ -59,8 +58,7 @@ pub(super) async fn run(
     // But settings that they all refuse would take a ready agent out, and a new secret file any agent.
     let keeps_secret = plan.new_files().all(|file| file.kind != Kind::Secret);
     let excuses_peers =
-        !is_ready && keeps_secret && plan.next.data_dir.as_deref().is_some_and(is_member)
-            || rows.iter().any(has_passed);
+        !is_ready && keeps_secret && is_member(&plan.next) || rows.iter().any(has_passed);
     // Preflight only warns an enrolled client of servers that its token does not fit.
     let replaces_token = is_ready && plan.new_files().any(|file| file.kind == Kind::Token);
     let counts = |row: &&CheckResult| match (row.check, row.outcome) {

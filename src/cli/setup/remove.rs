@@ -129,14 +129,10 @@ async fn leave(config: &Config, guards_data: bool, world: &mut World) -> Result<
 /// All that goes. The file of `setup` is last, so that an interrupted removal can be repeated.
 fn doomed(config: &Config) -> Result<Vec<PathBuf>, Failure> {
     let agent = Owner::named(USER).map_err(Failure::context("Error"))?;
-    let data = config
-        .data_dir
-        .as_deref()
-        .map(|dir| entries_of(agent.uid, dir));
-    let mut paths = data
-        .transpose()
-        .map_err(Failure::context("Error"))?
-        .unwrap_or_default();
+    let mut paths = match &config.data_dir {
+        Some(dir) => entries_of(agent.uid, dir).map_err(Failure::context("Error"))?,
+        None => Vec::new(),
+    };
     paths.extend(plan::installed_files(Path::new("/")));
     Ok(paths)
 }

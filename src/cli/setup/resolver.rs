@@ -7,7 +7,7 @@ use quorate_config::Config;
 use tokio::process::Command;
 
 use super::change::{File, Kind};
-use super::plan::{HEADER, Plan, below, is_own, unit_word};
+use super::plan::{HEADER, Plan, below, file, is_own, unit_word};
 use super::service::systemctl;
 use crate::cli::World;
 
@@ -79,11 +79,8 @@ ExecStopPost=-ip link delete consul0
 WantedBy=multi-user.target
 "
         );
-        self.has_resolved.then(|| File {
-            path: below(root, PATH),
-            content: text.into(),
-            kind: Kind::Resolver,
-        })
+        self.has_resolved
+            .then(|| file(below(root, PATH), text.into(), Kind::Resolver))
     }
 
     /// Starts the unit, and tries a lookup if the agent is ready. A failure only prints what to do,

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
-use quorate_agent::{is_member, loaded_files};
+use quorate_agent::loaded_files;
 use quorate_base::types::{Reason, short_list};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
-use super::VARIABLES;
 use super::change::Kind;
 use super::plan::Plan;
 use super::wait::{PATIENCE, POLL_INTERVAL};
+use super::{VARIABLES, is_member};
 use crate::cli::World;
 
 pub(super) const NAME: &str = "quorate.service";
@@ -100,10 +100,10 @@ impl Action {
             return Self::Restart;
         };
         // A member takes a rotated file while it runs.
-        let is_member = plan.next.data_dir.as_deref().is_some_and(is_member);
+        let cannot_take_secret = changes(Kind::Secret) && !is_member(&plan.next);
         if changes(Kind::Program)
             || changes(Kind::Unit)
-            || changes(Kind::Secret) && !is_member
+            || cannot_take_secret
             || plan
                 .differences()
                 .iter()

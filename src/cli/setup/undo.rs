@@ -4,9 +4,9 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use super::change::{Change, File, Kind};
+use super::change::{Change, Kind};
 use super::essentials::Essentials;
-use super::plan::{Plan, SECRET_FILE, TOKEN_FILE};
+use super::plan::{Plan, SECRET_FILE, TOKEN_FILE, file};
 
 /// Returns the changes that bring `folder` back to its present content after the plan. Returns none
 /// if the agent would not start with that content.
@@ -35,11 +35,7 @@ fn restore(path: &Path) -> Option<Change> {
     };
     let path = path.to_owned();
     match fs::read(&path) {
-        Ok(content) => Some(Change::File(File {
-            path,
-            content,
-            kind,
-        })),
+        Ok(content) => Some(Change::File(file(path, content, kind))),
         Err(error) => (error.kind() == ErrorKind::NotFound).then_some(Change::Removal(path)),
     }
 }

@@ -9,8 +9,8 @@ use quorate_config::{Config, Mode};
 use quorate_http::WhyJson;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::local_api;
 use super::service::{NAME, Unit, units_in};
+use super::{is_member, local_api};
 use crate::cli::{Failure, World, why};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -86,13 +86,7 @@ async fn until_started(replaced: &str, waits: bool, world: &mut World) -> Result
 }
 
 async fn until_ready(config: &Config, waits: bool, world: &mut World) -> Result<Outcome, Failure> {
-    let is_new_server = || {
-        config.mode == Mode::Server
-            && !config
-                .data_dir
-                .as_deref()
-                .is_some_and(quorate_agent::is_member)
-    };
+    let is_new_server = || config.mode == Mode::Server && !is_member(config);
     let began = Instant::now();
     let (mut last, mut polls) = (String::new(), 0);
     loop {
