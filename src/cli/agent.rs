@@ -13,7 +13,7 @@ use quorate_directory::Directory;
 use quorate_providers::{Io, Query};
 use tracing::warn;
 
-use super::{Failure, World};
+use super::{Failure, Out, World};
 
 /// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
 /// disk until all checks have passed.
@@ -60,7 +60,7 @@ async fn load_and_run(
         return Ok(1);
     }
     if !config.log_json {
-        banner(&config, world);
+        banner(&config, &mut world.out);
     }
     // The agent logs these when it raises its lasting warning.
     warnings.retain(|warning| !config.without_effect.contains(warning));
@@ -129,10 +129,10 @@ pub(super) fn config_failure(errors: &ConfigErrors) -> Failure {
     Failure::new(lines.join("\n"))
 }
 
-fn banner(config: &Config, world: &mut World) {
+fn banner(config: &Config, out: &mut Out) {
     let is_server = config.mode == Mode::Server;
-    world.out.line("==> Starting Quorate agent...");
-    let mut line = |name: &str, value: String| world.out.line(format!("{name:>22}: {value}"));
+    out.line("==> Starting Quorate agent...");
+    let mut line = |name: &str, value: String| out.line(format!("{name:>22}: {value}"));
     let clients = join_with(config.client_addrs.iter(), " ");
     let ports = [config.ports.http, config.https_port, config.dns.port];
     let [http, https, dns] = ports.map(|port| port.map_or(-1, i32::from));
@@ -180,9 +180,7 @@ fn banner(config: &Config, world: &mut World) {
             ),
         );
     }
-    world
-        .out
-        .line("\n==> Log data will now stream in as it occurs:\n");
+    out.line("\n==> Log data will now stream in as it occurs:\n");
 }
 
 /// An error that keeps the agent from starting, in the form that Consul prints.

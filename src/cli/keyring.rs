@@ -7,7 +7,7 @@ use quorate_http::{Client, ClientError, KeyringJson};
 use reqwest::Method;
 
 use super::connect::AgentOptions;
-use super::{Failure, World};
+use super::{Failure, Out, World};
 
 const PATH: &str = "/v1/operator/keyring";
 
@@ -77,10 +77,13 @@ impl Keyring {
             let got = client.request(method, PATH, "", &[], body.into()).await;
             got.and_then(|it| it.json_or_null()).map(|json| {
                 let messages = json.get("Messages").cloned().map(serde_json::from_value);
-                print_messages(messages.and_then(Result::ok).unwrap_or_default(), world);
+                print_messages(
+                    messages.and_then(Result::ok).unwrap_or_default(),
+                    &mut world.out,
+                );
             })
         } else {
-            self.print(&client, world).await
+            self.print(&client, &mut world.out).await
         };
         if done.is_ok() && self.remove.is_some() {
             world.out.problem(REMOVAL_NOTE);
@@ -107,27 +110,23 @@ impl Keyring {
         Err(Failure::new(text))
     }
 
-    async fn print(&self, client: &Client, world: &mut World) -> Result<(), ClientError> {
+    async fn print(&self, client: &Client, out: &mut Out) -> Result<(), ClientError> {
         let which = if self.list { "" } else { "primary " };
-        world
-            .out
-            .line(format!("==> Gathering installed {which}encryption keys..."));
+        out.line(format!("==> Gathering installed {which}encryption keys..."));
         let local = self.local_only.then_some(("local-only", "true"));
         let pools: Vec<KeyringJson> = client.get_json(PATH, local.as_slice()).await?;
         for pool in pools {
             let lan = format!("{} (LAN):", pool.datacenter);
-            world.out.line("");
-            world.out.line(if pool.wan { "WAN:" } else { &lan });
-            print_messages(pool.messages, world);
+            out.line("");
+            out.line(if pool.wan { "WAN:" } else { &lan });
+            print_messages(pool.messages, out);
             let keys = if self.list {
                 pool.keys
             } else {
                 pool.primary_keys
             };
             for (key, count) in keys {
-                world
-                    .out
-                    .line(format!("  {key} [{count}/{}]", pool.num_nodes));
+                out.line(format!("  {key} [{count}/{}]", pool.num_nodes));
             }
         }
         Ok(())
@@ -135,8 +134,8 @@ impl Keyring {
 }
 
 /// Names the members that were skipped, in the form in which Consul shows a member's message.
-fn print_messages(messages: BTreeMap<String, String>, world: &mut World) {
+fn print_messages(messages: BTreeMap<String, String>, out: &mut Out) {
     for (member, message) in messages {
-        world.out.line(format!("  ===> {member}: {message}"));
+        out.line(format!("  ===> {member}: {message}"));
     }
 }

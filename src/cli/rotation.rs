@@ -7,7 +7,7 @@ use quorate_base::types::short_list;
 use quorate_enrol::{Chore, Status};
 use quorate_http::{Client, ClientError};
 
-use super::{World, table};
+use super::{Out, table};
 
 const STATUS: &str = "/v1/secure-join/status";
 /// How much of a digest is shown: `sha256:` and 12 digits.
@@ -41,9 +41,9 @@ async fn ask(client: &Client) -> Result<(Vec<Status>, Vec<String>), ClientError>
 }
 
 /// Prints the status. Fails unless all servers that share the file answer, and have finished with it.
-pub(super) async fn show(client: &Client, world: &mut World) -> Result<(), Box<dyn Error>> {
+pub(super) async fn show(client: &Client, out: &mut Out) -> Result<(), Box<dyn Error>> {
     let (all, mut problems) = ask(client).await?;
-    world.out.lines(lines(&all));
+    out.lines(lines(&all));
     let own_servers = all.iter().take(1).flat_map(|status| &status.servers);
     let answers = own_servers.filter(|server| server.error.is_none());
     // A server in the middle of a rotation has the newest file.
@@ -73,9 +73,7 @@ pub(super) async fn show(client: &Client, world: &mut World) -> Result<(), Box<d
         return Err(problems.join("; ").into());
     }
     if goal.step == Step::Done {
-        world
-            .out
-            .line("All servers use the same secret file, and no rotation is under way.");
+        out.line("All servers use the same secret file, and no rotation is under way.");
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use super::format::{Format, print_json};
 use super::groups::{Admit, Groups};
 use super::lasting_token::LastingToken;
 use super::secret_file::SecretFile;
-use super::{Failure, World, rotation, table};
+use super::{Failure, Out, World, rotation, table};
 
 /// How many characters of a token's digest a table shows: `sha256:` and eight digits.
 pub(super) const DIGEST_SHOWN: usize = 15;
@@ -222,11 +222,11 @@ impl Cluster {
             let nodes = client.get_json::<Value>(NODES, &[]).await;
             return print_json(&nodes.map_err(Failure::context("Error"))?, world);
         }
-        let sent = self.send(&client, world).await;
+        let sent = self.send(&client, &mut world.out).await;
         sent.map_err(Failure::context("Error"))
     }
 
-    async fn send(&self, client: &Client, world: &mut World) -> Result<(), Box<dyn Error>> {
+    async fn send(&self, client: &Client, out: &mut Out) -> Result<(), Box<dyn Error>> {
         let line = match self {
             Self::List(List { detailed: true, .. }) => details(client).await?,
             Self::List(_) => {
@@ -240,8 +240,8 @@ impl Cluster {
                 ];
                 list(client, NODES, &columns).await?
             }
-            Self::Status(_) => return rotation::show(client, world).await,
-            Self::Forget(Forget { name: None, .. }) => return forget_gone(client, world).await,
+            Self::Status(_) => return rotation::show(client, out).await,
+            Self::Forget(Forget { name: None, .. }) => return forget_gone(client, out).await,
             Self::Token(Token::List(_)) => {
                 let columns = ["ID", "ExpirationTime", "Uses", "Node", "NodePrefix"];
                 list(client, TOKENS, &columns).await?
@@ -250,7 +250,7 @@ impl Cluster {
                 let body = it.body();
                 let created = client.put(TOKENS, "", &[], body.to_string().into()).await?;
                 for name in missing_policies(client, &[body]).await {
-                    world.out.problem(format_args!(
+                    out.problem(format_args!(
                         "Warning: there is no policy {name}, so it grants nothing until you create it"
                     ));
                 }
@@ -260,7 +260,7 @@ impl Cluster {
                 client.delete("/v1/secure-join/token/", id, &[]).await?;
                 format!("Deleted the join token {id}")
             }
-            Self::Revoke(command) => return command.run(client, world).await,
+            Self::Revoke(command) => return command.run(client, out).await,
             Self::Forget(Forget {
                 name: Some(name), ..
             }) => {
@@ -285,7 +285,7 @@ impl Cluster {
                 "Created a new node CA".to_owned()
             }
         };
-        world.out.lines(line.lines().map(str::to_owned).collect());
+        out.lines(line.lines().map(str::to_owned).collect());
         Ok(())
     }
 }
@@ -300,7 +300,7 @@ impl Create {
 }
 
 impl Revoke {
-    async fn run(&self, client: &Client, world: &mut World) -> Result<(), Box<dyn Error>> {
+    async fn run(&self, client: &Client, out: &mut Out) -> Result<(), Box<dyn Error>> {
         let flags = [
             ("free-name", self.free_name),
             ("free-machine", self.free_machine),
@@ -317,14 +317,14 @@ impl Revoke {
         let mut record = name.clone();
         if self.free_name {
             record = got.json()?;
-            world.out.line(format!(
+            out.line(format!(
                 "Revoked {name} and freed the name; the machine is listed as {record}"
             ));
         } else {
-            world.out.line(format!("Revoked {name}"));
+            out.line(format!("Revoked {name}"));
         }
         if self.free_machine {
-            world.out.line("Its disk is barred, but no machine.");
+            out.line("Its disk is barred, but no machine.");
             return Ok(());
         }
         let nodes =
@@ -335,9 +335,7 @@ impl Revoke {
         let Some(machine) = text("Machine") else {
             return Ok(());
         };
-        world
-            .out
-            .line(format!("Its disk and the machine {machine} are barred."));
+        out.line(format!("Its disk and the machine {machine} are barred."));
         let Some(address) = text("UnconfirmedAt") else {
             return Ok(());
         };
@@ -351,7 +349,7 @@ impl Revoke {
 }
 
 /// Each request forgets some, and the last one none.
-async fn forget_gone(client: &Client, world: &mut World) -> Result<(), Box<dyn Error>> {
+async fn forget_gone(client: &Client, out: &mut Out) -> Result<(), Box<dyn Error>> {
     loop {
         let got = client.put("/v1/secure-join/forget-gone", "", &[], Bytes::new());
         let names: Vec<String> = got.await?.json()?;
@@ -359,7 +357,7 @@ async fn forget_gone(client: &Client, world: &mut World) -> Result<(), Box<dyn E
             return Ok(());
         }
         for name in names {
-            world.out.line(format!("Forgot the enrolled node {name}"));
+            out.line(format!("Forgot the enrolled node {name}"));
         }
     }
 }

@@ -26,7 +26,7 @@ use quorate_config::{CommandLine, Config, Mode};
 use quorate_http::AutopilotStateJson;
 
 use super::process::Interrupt;
-use super::{DONE, FAILED, Failure, NOT_READY, World};
+use super::{DONE, FAILED, Failure, NOT_READY, Out, World};
 use change::Change;
 use essentials::Essentials;
 use plan::Plan;
@@ -124,6 +124,7 @@ fn refused(why: String) -> Failure {
 }
 
 async fn set_up(matches: &ArgMatches, options: &Options, world: &mut World) -> Result<u8, Failure> {
+    let World { out, stdin, .. } = world;
     let has_systemd = service::has_systemd();
     if has_systemd {
         guards::no_consul(&Unit::named("consul.service").await.map_err(refused)?)
@@ -136,9 +137,9 @@ async fn set_up(matches: &ArgMatches, options: &Options, world: &mut World) -> R
                 "-remove takes none of the agent's flags".to_owned(),
             ));
         }
-        return remove::run(options, world).await;
+        return remove::run(options, out).await;
     }
-    let plan = Plan::new(given, options, Path::new("/"), &mut world.stdin).map_err(refused)?;
+    let plan = Plan::new(given, options, Path::new("/"), stdin).map_err(refused)?;
     if !options.insecure {
         Essentials::of(&plan.next)
             .check_protected()
@@ -154,20 +155,20 @@ async fn set_up(matches: &ArgMatches, options: &Options, world: &mut World) -> R
     }
     let action = Action::needed(&plan, &unit);
     if !plan.changes.is_empty() || action != Action::Keep {
-        preflight::run(&plan, unit.is_ready(), options.wait, world)
+        preflight::run(&plan, unit.is_ready(), options.wait, out)
             .await
             .map_err(refused)?;
     }
-    world.out.lines(plan.changed_settings());
+    out.lines(plan.changed_settings());
     if options.dry_run {
-        show(&plan, has_systemd.then_some((&unit, action)), world);
+        show(&plan, has_systemd.then_some((&unit, action)), out);
         return Ok(DONE);
     }
     if !has_systemd {
-        apply(&plan.changes, world)?;
-        return Ok(without_systemd(&plan, world));
+        apply(&plan.changes, out)?;
+        return Ok(without_systemd(&plan, out));
     }
-    install_or_undo(&plan, &unit, action, options.wait, world).await
+    install_or_undo(&plan, &unit, action, options.wait, out).await
 }
 
 async fn install_or_undo(
@@ -175,25 +176,25 @@ async fn install_or_undo(
     unit: &Unit,
     action: Action,
     waits: bool,
-    world: &mut World,
+    out: &mut Out,
 ) -> Result<u8, Failure> {
     let undo = undo::changes(plan, Path::new(CONFIG_DIR));
-    let outcome = install(plan, unit, action, waits, world).await;
+    let outcome = install(plan, unit, action, waits, out).await;
     let has_failed = matches!(outcome, Ok(Outcome::NotReady) | Err(_));
     let goes_back = has_failed && unit.is_ready() && !undo.is_empty();
     if let Some(current) = plan.current.as_ref().filter(|_| goes_back) {
         if let Err(failure) = outcome {
-            world.out.line(failure.text);
+            out.line(failure.text);
         }
-        return go_back(&undo, current, unit, world).await;
+        return go_back(&undo, current, unit, out).await;
     }
     let outcome = outcome?;
     // The route comes last, so that it still leads to the agent after a change that was undone.
     if let Some(route) = &plan.route {
-        apply(plan.changes.iter().filter(|change| is_route(change)), world)?;
+        apply(plan.changes.iter().filter(|change| is_route(change)), out)?;
         let now = Unit::named(service::NAME).await;
         route
-            .start(plan, now.is_ok_and(|now| now.is_ready()), world)
+            .start(plan, now.is_ok_and(|now| now.is_ready()), out)
             .await;
     }
     Ok(match outcome {
@@ -212,14 +213,11 @@ fn is_route(change: &Change) -> bool {
     change.file() == Some(Path::new(resolver::PATH))
 }
 
-fn apply<'a>(
-    changes: impl IntoIterator<Item = &'a Change>,
-    world: &mut World,
-) -> Result<(), Failure> {
+fn apply<'a>(changes: impl IntoIterator<Item = &'a Change>, out: &mut Out) -> Result<(), Failure> {
     for change in changes {
         let failed = |why| Failure::new(format!("Error: cannot {}: {why}", change.describe()));
         change.apply().map_err(failed)?;
-        world.out.line(format!("changed  {}", change.describe()));
+        out.line(format!("changed  {}", change.describe()));
     }
     Ok(())
 }
@@ -229,23 +227,18 @@ async fn install(
     unit: &Unit,
     action: Action,
     waits: bool,
-    world: &mut World,
+    out: &mut Out,
 ) -> Result<Outcome, Failure> {
-    apply(
-        plan.changes.iter().filter(|change| !is_route(change)),
-        world,
-    )?;
+    apply(plan.changes.iter().filter(|change| !is_route(change)), out)?;
     if action == Action::Restart && unit.is_ready() && is_needed_for_quorum(&plan.next).await {
-        world
-            .out
-            .line("warning  no server may fail, so the cluster has no leader during this restart");
+        out.line("warning  no server may fail, so the cluster has no leader during this restart");
     }
-    let replaced = service::apply(plan, unit, action, world).await;
+    let replaced = service::apply(plan, unit, action, out).await;
     let replaced = replaced.map_err(Failure::context("Error"))?;
     if plan.changes.is_empty() && action == Action::Keep && unit.is_enabled {
-        world.out.line("Nothing changed.");
+        out.line("Nothing changed.");
     }
-    wait::until_settled(&plan.next, replaced.as_deref(), waits, world).await
+    wait::until_settled(&plan.next, replaced.as_deref(), waits, out).await
 }
 
 async fn is_needed_for_quorum(config: &Config) -> bool {
@@ -261,16 +254,14 @@ async fn go_back(
     undo: &[Change],
     previous: &Config,
     before: &Unit,
-    world: &mut World,
+    out: &mut Out,
 ) -> Result<u8, Failure> {
-    world
-        .out
-        .line("The agent was ready before, so it gets its previous files back.");
+    out.line("The agent was ready before, so it gets its previous files back.");
     let needed = undo.iter().filter(|change| change.is_needed());
-    apply(needed, world)?;
+    apply(needed, out)?;
     let replaced = service::load_again(before).await;
     let replaced = replaced.map_err(Failure::context("Error"))?;
-    let state = match wait::until_settled(previous, replaced.as_deref(), false, world).await? {
+    let state = match wait::until_settled(previous, replaced.as_deref(), false, out).await? {
         Outcome::Done | Outcome::Unregistered => "is ready again",
         Outcome::NotReady => "is not ready with them either",
     };
@@ -280,27 +271,27 @@ async fn go_back(
     )))
 }
 
-fn show(plan: &Plan, service: Option<(&Unit, Action)>, world: &mut World) {
+fn show(plan: &Plan, service: Option<(&Unit, Action)>, out: &mut Out) {
     let mut steps: Vec<String> = plan.changes.iter().map(Change::describe).collect();
     if let Some((unit, action)) = service {
         steps.extend((!unit.is_enabled).then(|| service::ENABLE.to_owned()));
         steps.extend(action.describe());
     }
     for step in &steps {
-        world.out.line(format!("would    {step}"));
+        out.line(format!("would    {step}"));
     }
-    world.out.line(if steps.is_empty() {
+    out.line(if steps.is_empty() {
         "Nothing would change."
     } else {
         "This was a dry run."
     });
 }
 
-fn without_systemd(plan: &Plan, world: &mut World) -> u8 {
+fn without_systemd(plan: &Plan, out: &mut Out) -> u8 {
     if plan.changes.is_empty() {
-        world.out.line("Nothing changed.");
+        out.line("Nothing changed.");
     }
-    world.out.line(format!(
+    out.line(format!(
         "systemd does not run here, so no agent was started. Let your service manager run this \
          command as the user {USER}, and restart it after a change:\n  {} agent -config-dir={CONFIG_DIR}",
         plan.program.display()

@@ -14,7 +14,7 @@ use tokio::process::Command;
 use super::change::{Change, Kind, Owner};
 use super::plan::Plan;
 use super::{CONFIG_DIR, USER, VARIABLES, is_member, service};
-use crate::cli::World;
+use crate::cli::Out;
 use crate::cli::process::command_as;
 
 #[derive(Deserialize)]
@@ -29,23 +29,19 @@ pub(super) async fn run(
     plan: &Plan,
     is_ready: bool,
     waits: bool,
-    world: &mut World,
+    out: &mut Out,
 ) -> Result<(), String> {
-    world
-        .out
-        .line("Trying the settings with `quorate preflight`...");
-    world
-        .out
-        .lines(ignored_lines(&fs::read(VARIABLES).unwrap_or_default()));
-    world.out.flush();
-    let rows = check(plan, world)
+    out.line("Trying the settings with `quorate preflight`...");
+    out.lines(ignored_lines(&fs::read(VARIABLES).unwrap_or_default()));
+    out.flush();
+    let rows = check(plan, out)
         .await
         .map_err(|error| format!("cannot run preflight: {error}"))?;
     for row in &rows {
         let is_problem = matches!(row.outcome, Outcome::Failed | Outcome::Warning);
         // Files that the agent has not loaded are about to be loaded.
         if is_problem && row.check != Check::Loaded || row.check == Check::Address {
-            world.out.line(row.to_string());
+            out.line(row.to_string());
         }
     }
     let is_local = |row: &CheckResult| match row.check {
@@ -78,7 +74,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-async fn check(plan: &Plan, world: &mut World) -> io::Result<Vec<CheckResult>> {
+async fn check(plan: &Plan, out: &mut Out) -> io::Result<Vec<CheckResult>> {
     // Until the agent's user exists, any user without rights stands for it.
     let user = Owner::named(USER).unwrap_or(Owner::NOBODY);
     let copy = tempfile::Builder::new()
@@ -106,7 +102,7 @@ async fn check(plan: &Plan, world: &mut World) -> io::Result<Vec<CheckResult>> {
     })?;
     // A `secret_command` says there why it has failed.
     for line in String::from_utf8_lossy(&output.stderr).lines() {
-        world.out.problem(line);
+        out.problem(line);
     }
     Ok(report.checks)
 }

@@ -12,19 +12,17 @@ use super::change::Owner;
 use super::plan::{self, OWN_FILE};
 use super::service::{self, Unit, systemctl};
 use super::{CONFIG_DIR, Options, USER, local_api, refused, resolver};
-use crate::cli::{DONE, Failure, World};
+use crate::cli::{DONE, Failure, Out};
 
 /// The step of a leave which shows that other servers have taken over.
 const REMOVED: &str = "removed as voter";
 const ONLY_COPY: &str =
     "Its data and its secret file may be the last copies. To delete them anyway, add -drop=data";
 
-pub(super) async fn run(options: &Options, world: &mut World) -> Result<u8, Failure> {
+pub(super) async fn run(options: &Options, out: &mut Out) -> Result<u8, Failure> {
     let folder = Path::new(CONFIG_DIR);
     if !folder.join(OWN_FILE).exists() {
-        world
-            .out
-            .line("setup has installed no agent here. Nothing changed.");
+        out.line("setup has installed no agent here. Nothing changed.");
         return Ok(DONE);
     }
     let config = plan::load(&CommandLine::of_paths(vec![folder.to_owned()])).map_err(refused)?;
@@ -40,19 +38,17 @@ pub(super) async fn run(options: &Options, world: &mut World) -> Result<u8, Fail
             .map_err(refused)?;
     }
     if options.dry_run {
-        world.out.line(format!(
+        out.line(format!(
             "would    leave the cluster, and disable {}",
             service::NAME
         ));
         for path in doomed(&config)? {
-            world
-                .out
-                .line(format!("would    remove {}", path.display()));
+            out.line(format!("would    remove {}", path.display()));
         }
         return Ok(DONE);
     }
     if is_running {
-        leave(&config, guards_data, world).await?;
+        leave(&config, guards_data, out).await?;
     }
     let has_route = plan::is_own(Path::new(resolver::PATH));
     for unit in [service::NAME]
@@ -61,19 +57,17 @@ pub(super) async fn run(options: &Options, world: &mut World) -> Result<u8, Fail
     {
         let disabled = systemctl(&["disable", "--now", unit]).await;
         disabled.map_err(Failure::context("Error"))?;
-        world.out.line(format!("changed  stop and disable {unit}"));
+        out.line(format!("changed  stop and disable {unit}"));
     }
     for path in doomed(&config)? {
         let failed = |why| Failure::new(format!("Error: cannot remove {}: {why}", path.display()));
         remove(&path).map_err(failed)?;
-        world
-            .out
-            .line(format!("changed  remove {}", path.display()));
+        out.line(format!("changed  remove {}", path.display()));
     }
     systemctl(&["daemon-reload"])
         .await
         .map_err(Failure::context("Error"))?;
-    world.out.line(format!(
+    out.line(format!(
         "The agent is removed. The program stays, and so do your own files in {CONFIG_DIR}, such as consul.env."
     ));
     Ok(DONE)
@@ -94,7 +88,7 @@ async fn check_other_servers(config: &Config, is_running: bool) -> Result<(), St
 }
 
 /// The server itself refuses to leave if the others would have no quorum.
-async fn leave(config: &Config, guards_data: bool, world: &mut World) -> Result<(), Failure> {
+async fn leave(config: &Config, guards_data: bool, out: &mut Out) -> Result<(), Failure> {
     let steps = match local_api::client(config) {
         Some(client) => {
             let left = client
@@ -120,7 +114,7 @@ async fn leave(config: &Config, guards_data: bool, world: &mut World) -> Result<
             )))
         }
         Ok(_) => {
-            world.out.line("changed  leave the cluster");
+            out.line("changed  leave the cluster");
             Ok(())
         }
     }

@@ -9,7 +9,7 @@ use tokio::process::Command;
 use super::change::{File, Kind};
 use super::plan::{HEADER, Plan, below, file, is_own, unit_word};
 use super::service::systemctl;
-use crate::cli::World;
+use crate::cli::Out;
 
 pub(super) const NAME: &str = "quorate-dns.service";
 pub(super) const PATH: &str = "/etc/systemd/system/quorate-dns.service";
@@ -85,7 +85,7 @@ WantedBy=multi-user.target
 
     /// Starts the unit, and tries a lookup if the agent is ready. A failure only prints what to do,
     /// because the agent works without the route.
-    pub(super) async fn start(&self, plan: &Plan, is_ready: bool, world: &mut World) {
+    pub(super) async fn start(&self, plan: &Plan, is_ready: bool, out: &mut Out) {
         let (Self { domain, agent, .. }, name) = (self, format!("consul.service.{}", self.domain));
         let started = if self.has_resolved {
             start_unit(plan.touches(Path::new(PATH))).await
@@ -97,7 +97,7 @@ WantedBy=multi-user.target
                 agent.port()
             ))
         };
-        world.out.line(match started {
+        out.line(match started {
             Err(why) => format!("to do    programs cannot resolve names in {domain}: {why}"),
             Ok(()) if !is_ready => format!("Names in {domain} will resolve once the agent is ready."),
             Ok(()) if resolves(&name).await => format!("Programs resolve names in {domain}."),

@@ -11,7 +11,7 @@ use super::change::Kind;
 use super::plan::Plan;
 use super::wait::{PATIENCE, POLL_INTERVAL};
 use super::{VARIABLES, is_member};
-use crate::cli::World;
+use crate::cli::Out;
 
 pub(super) const NAME: &str = "quorate.service";
 pub(super) const ENABLE: &str = "enable quorate.service, so that it starts at boot";
@@ -135,9 +135,9 @@ pub(super) async fn apply(
     plan: &Plan,
     unit: &Unit,
     mut action: Action,
-    world: &mut World,
+    out: &mut Out,
 ) -> Result<Option<String>, String> {
-    let mut report = |change: String| world.out.line(format!("changed  {change}"));
+    let mut report = |change: String| out.line(format!("changed  {change}"));
     if plan.files().any(|file| file.kind == Kind::Unit) {
         systemctl(&["daemon-reload"]).await?;
     }

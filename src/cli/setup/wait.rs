@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::service::{NAME, Unit, units_in};
 use super::{is_member, local_api};
-use crate::cli::{Failure, World, why};
+use crate::cli::{Failure, Out, why};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a healthy agent may need. A new server gets its vote after 10 s.
@@ -40,21 +40,21 @@ pub(super) async fn until_settled(
     config: &Config,
     replaced: Option<&str>,
     waits: bool,
-    world: &mut World,
+    out: &mut Out,
 ) -> Result<Outcome, Failure> {
     if let Some(replaced) = replaced
-        && !until_started(replaced, waits, world).await?
+        && !until_started(replaced, waits, out).await?
     {
         return Ok(Outcome::NotReady);
     }
-    until_ready(config, waits, world).await
+    until_ready(config, waits, out).await
 }
 
 /// Returns whether systemd has started a new process in time.
-async fn until_started(replaced: &str, waits: bool, world: &mut World) -> Result<bool, Failure> {
+async fn until_started(replaced: &str, waits: bool, out: &mut Out) -> Result<bool, Failure> {
     let (mut began, mut polls) = (Instant::now(), 0);
     loop {
-        world.out.flush();
+        out.flush();
         let unit = Unit::named(NAME).await.map_err(Failure::context("Error"))?;
         if ![replaced, ""].contains(&unit.invocation.as_str()) {
             return Ok(true);
@@ -71,12 +71,12 @@ async fn until_started(replaced: &str, waits: bool, world: &mut World) -> Result
         polls += 1;
         if polls == POLLS_TO_COUNT {
             let units = units_in("activating").await;
-            world.out.line(format!(
+            out.line(format!(
                 "waiting  systemd starts other units first: {units}"
             ));
         }
         if !waits && began.elapsed() >= PATIENCE {
-            world.out.line(
+            out.line(
                 "The agent has not started yet. `systemctl list-jobs` shows what it waits for.",
             );
             return Ok(false);
@@ -85,12 +85,12 @@ async fn until_started(replaced: &str, waits: bool, world: &mut World) -> Result
     }
 }
 
-async fn until_ready(config: &Config, waits: bool, world: &mut World) -> Result<Outcome, Failure> {
+async fn until_ready(config: &Config, waits: bool, out: &mut Out) -> Result<Outcome, Failure> {
     let is_new_server = || config.mode == Mode::Server && !is_member(config);
     let began = Instant::now();
     let (mut last, mut polls) = (String::new(), 0);
     loop {
-        world.out.flush();
+        out.flush();
         let unit = Unit::named(NAME).await.map_err(Failure::context("Error"))?;
         if !unit.is_running() && unit.state != "deactivating" || unit.is_between_starts && !waits {
             return Err(Failure::new(format!(
@@ -101,7 +101,7 @@ async fn until_ready(config: &Config, waits: bool, world: &mut World) -> Result<
         let code = unit.code();
         let reason = code.parse::<Reason>().ok();
         if reason == Some(Reason::Ready) {
-            return Ok(until_registered(config, &unit, world).await);
+            return Ok(until_registered(config, &unit, out).await);
         }
         // An agent that is started again and again has no status in between.
         if !code.is_empty() && code != last {
@@ -114,23 +114,19 @@ async fn until_ready(config: &Config, waits: bool, world: &mut World) -> Result<
             && reason.is_some_and(|reason| LACKS_PEERS.contains(&reason))
             && is_new_server()
         {
-            world.out.line(format!("waiting  {}", unit.status));
-            world
-                .out
-                .line("This server is set up, and waits for the other servers.");
+            out.line(format!("waiting  {}", unit.status));
+            out.line("This server is set up, and waits for the other servers.");
             return Ok(Outcome::Done);
         }
         if !waits && began.elapsed() >= PATIENCE {
-            explain(config, &unit, world).await;
-            world
-                .out
-                .line("The agent is not ready. `systemctl status quorate` shows why it waits.");
+            explain(config, &unit, out).await;
+            out.line("The agent is not ready. `systemctl status quorate` shows why it waits.");
             return Ok(Outcome::NotReady);
         }
         if counts && waits {
-            explain(config, &unit, world).await;
+            explain(config, &unit, out).await;
         } else if counts {
-            world.out.line(format!("waiting  {}", unit.status));
+            out.line(format!("waiting  {}", unit.status));
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -138,7 +134,7 @@ async fn until_ready(config: &Config, waits: bool, world: &mut World) -> Result<
 
 /// Waits until the catalog has the services of the files. The agent repeats a refused write, so a
 /// grant from a moment ago counts too.
-async fn until_registered(config: &Config, unit: &Unit, world: &mut World) -> Outcome {
+async fn until_registered(config: &Config, unit: &Unit, out: &mut Out) -> Outcome {
     let mut missing = Vec::new();
     let registered = async {
         for polls in 1.. {
@@ -149,20 +145,18 @@ async fn until_registered(config: &Config, unit: &Unit, world: &mut World) -> Ou
                 break;
             } else if polls == POLLS_TO_COUNT {
                 let names = short_list(&missing);
-                world
-                    .out
-                    .line(format!("waiting  the catalog lacks {names}"));
-                world.out.flush();
+                out.line(format!("waiting  the catalog lacks {names}"));
+                out.flush();
             }
             sleep(POLL_INTERVAL).await;
         }
     };
     let _judged_below = timeout(PATIENCE, registered).await;
-    explain(config, unit, world).await;
+    explain(config, unit, out).await;
     if missing.is_empty() {
         return Outcome::Done;
     }
-    world.out.line(format!(
+    out.line(format!(
         "The servers have not accepted these services: {}. The agent keeps trying.",
         short_list(&missing)
     ));
@@ -170,11 +164,11 @@ async fn until_registered(config: &Config, unit: &Unit, world: &mut World) -> Ou
 }
 
 /// Prints the reason, and with an API that answers, also the advice and the warnings.
-async fn explain(config: &Config, unit: &Unit, world: &mut World) {
+async fn explain(config: &Config, unit: &Unit, out: &mut Out) {
     let report = timeout(PATIENCE, ask(config)).await.ok().flatten();
     match report.filter(|report| !report.line.is_empty()) {
-        Some(report) => world.out.lines(why::advice(&report)),
-        None => world.out.line(&unit.status),
+        Some(report) => out.lines(why::advice(&report)),
+        None => out.line(&unit.status),
     }
 }
 
