@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_base::acl::{AgentTokens, DefaultPolicy, Secret};
 
-use super::macros::with_unset;
+use super::macros::{with_unset, words};
 
 with_unset! {
     /// The block `acl`.
@@ -38,27 +38,14 @@ impl AclConfig {
     }
 }
 
-/// What a client does with a token while no server answers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DownPolicy {
-    /// Uses the cache whatever its age. Other tokens get the default policy.
-    ExtendCache,
-    /// Like `ExtendCache`, and never waits to refresh a cached token.
-    AsyncCache,
-    Deny,
-    Allow,
-}
-
-impl DownPolicy {
-    pub(super) const ALL: [Self; 4] =
-        [Self::ExtendCache, Self::AsyncCache, Self::Deny, Self::Allow];
-
-    pub(super) const fn as_str(self) -> &'static str {
-        match self {
-            Self::ExtendCache => "extend-cache",
-            Self::AsyncCache => "async-cache",
-            Self::Deny => "deny",
-            Self::Allow => "allow",
-        }
+words! {
+    /// What a client does with a token while no server answers.
+    DownPolicy {
+        /// Uses the cache whatever its age. Other tokens get the default policy.
+        ExtendCache = "extend-cache",
+        /// Like `ExtendCache`, and never waits to refresh a cached token.
+        AsyncCache = "async-cache",
+        Deny = "deny",
+        Allow = "allow",
     }
 }

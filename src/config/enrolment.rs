@@ -9,6 +9,7 @@ use quorate_base::acl::{NodeRights, Secret};
 use quorate_base::types::{JoinTokenText, Loose, LooseError};
 use serde_json::Value;
 
+use super::macros::words;
 use super::{Texts, TokenRule};
 
 /// The blocks `auto_encrypt`, `auto_config` and `secure_join`.
@@ -175,29 +176,20 @@ impl Authorization {
     }
 }
 
-/// A platform that gives its machines an identity. The words are those of the providers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Platform {
-    Aws,
-    Azure,
-    Gce,
-    Kubernetes,
+words! {
+    /// A platform that gives its machines an identity. The words are those of the providers.
+    Platform {
+        Aws = "aws",
+        Azure = "azure",
+        Gce = "gce",
+        Kubernetes = "k8s",
+    }
 }
 
 impl Platform {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Aws => "aws",
-            Self::Azure => "azure",
-            Self::Gce => "gce",
-            Self::Kubernetes => "k8s",
-        }
-    }
-
     pub fn parse(word: &str) -> Result<Self, &'static str> {
-        let mut all = [Self::Aws, Self::Azure, Self::Gce, Self::Kubernetes].into_iter();
-        all.find(|it| it.as_str() == word)
-            .ok_or("is not one of the platforms aws, azure, gce and k8s")
+        let found = Self::from_word(word).filter(|it| it.as_str() == word);
+        found.ok_or("is not one of the platforms aws, azure, gce and k8s")
     }
 
     /// The claims that a rule must name. With fewer, it would admit strangers.

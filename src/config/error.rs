@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use quorate_base::types::join_with;
+
 /// A nonempty list of configuration errors, in the order in which they were found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigErrors(Vec<ConfigError>);
@@ -25,11 +27,7 @@ impl ConfigErrors {
 
 impl fmt::Display for ConfigErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, error) in self.0.iter().enumerate() {
-            let line_end = if at == 0 { "" } else { "\n" };
-            write!(f, "{line_end}{error}")?;
-        }
-        Ok(())
+        f.write_str(&join_with(self.iter(), "\n"))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Reads this machine's host name and IP addresses, without sending anything over the network.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -8,7 +8,7 @@ use if_addrs::{IfAddr, get_if_addrs};
 use nix::ifaddrs::getifaddrs;
 use procfs_core::FromRead as _;
 use procfs_core::net::RouteEntries;
-use quorate_base::types::{NodeId, short_list};
+use quorate_base::types::{NodeId, join_with, short_list};
 use ring::digest::{SHA512, digest};
 
 use super::ConfigError;
@@ -82,14 +82,9 @@ impl Machine {
     /// Returns the error message to use when no network interface matches an address template such
     /// as `{{ GetPrivateIP }}`. The message is worded to come after the prefix `KEY = VALUE`.
     pub(super) fn no_match_reason(&self) -> String {
-        let addrs = self.interfaces.iter();
-        let addrs: Vec<String> = addrs
-            .map(|one| format!("{} {}", one.name, one.addr))
-            .collect();
-        format!(
-            "matches no interface of this machine, which has {}",
-            addrs.join(", ")
-        )
+        let shown = |one: &Interface| format!("{} {}", one.name, one.addr);
+        let addrs = join_with(self.interfaces.iter().map(shown), ", ");
+        format!("matches no interface of this machine, which has {addrs}")
     }
 
     /// The addresses of which Consul advertises the only one, if `bind` is 0.0.0.0 or ::.
@@ -163,17 +158,13 @@ impl Machine {
     }
 
     fn addrs(&self, is_wanted: impl Fn(&Interface) -> bool) -> Vec<IpAddr> {
-        let up = self
-            .interfaces
-            .iter()
-            .filter(|one| one.flags.contains(Flags::IFF_UP));
-        let mut found: Vec<IpAddr> = up
-            .filter(|one| is_wanted(one))
-            .map(|one| one.addr)
-            .collect();
-        found.sort();
-        found.dedup();
-        found
+        let mut found = BTreeSet::new();
+        for one in &self.interfaces {
+            if one.flags.contains(Flags::IFF_UP) && is_wanted(one) {
+                found.insert(one.addr);
+            }
+        }
+        found.into_iter().collect()
     }
 }
 

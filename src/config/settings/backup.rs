@@ -33,7 +33,7 @@ settings! {
         needs(&[BACKUPS]);
 
     /// Former keys, used only to decrypt backups.
-    "backup.old_keys" => backup.old_keys = old_keys, secret, needs(&[BACKUPS]);
+    "backup.old_keys" => backup.old_keys = |it| it.list(GossipKey::parse), secret, needs(&[BACKUPS]);
 
     /// New servers restore the newest backup once the cloud confirms that the old servers are gone,
     /// or an operator does. With false they always wait for the operator. With true, survivors
@@ -76,13 +76,6 @@ fn url(it: &mut Reader<'_>) -> Option<Location> {
 fn interval(text: &str) -> Result<Duration, String> {
     let long_enough = Some(duration(text)?).filter(|it| *it >= INTERVAL_MIN);
     long_enough.ok_or_else(|| "is shorter than 1s".to_owned())
-}
-
-fn old_keys(it: &mut Reader<'_>) -> Option<Vec<GossipKey>> {
-    let values = it.elements()?.iter();
-    let keys =
-        values.filter_map(|key| it.accept(key, GossipKey::parse(key.as_str().unwrap_or(""))));
-    Some(keys.collect())
 }
 
 /// Earlier versions ignored this block, so no value of it stops the agent.

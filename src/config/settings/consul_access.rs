@@ -5,6 +5,7 @@ use super::setting::Verdict::{Idle, Missing};
 use super::setting::{Setting, any, row};
 
 const NO_MSP: &str = "there is no managed service";
+const IGNORED: &str = "Consul ignores it too";
 const STRONG_CIPHERS: &str = "all supported cipher suites are strong";
 const NO_CALLS: &str = "agents don't connect to each other over HTTPS";
 const NO_GRPC: &str = "there is no gRPC, so no Envoy proxy can be attached";
@@ -14,16 +15,8 @@ const NO_GRPC: &str = "there is no gRPC, so no Envoy proxy can be attached";
 pub(super) const ROWS: &[Setting] = &[
     row("acl.msp_disable_bootstrap", Switch, Idle(NO_MSP)),
     any("acl.tokens.managed_service_provider", Idle(NO_MSP)).secret(),
-    row(
-        "acl_enforce_version_8",
-        Switch,
-        Idle("Consul ignores it too"),
-    ),
-    row(
-        "tls_prefer_server_cipher_suites",
-        Switch,
-        Idle("Consul ignores it too"),
-    ),
+    row("acl_enforce_version_8", Switch, Idle(IGNORED)),
+    row("tls_prefer_server_cipher_suites", Switch, Idle(IGNORED)),
     row(
         "tls.defaults.tls_cipher_suites",
         Text,

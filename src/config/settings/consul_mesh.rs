@@ -5,6 +5,7 @@ use super::setting::Verdict::{Idle, Missing};
 use super::setting::{Setting, any, row};
 
 const NO_MESH: &str = "there is no service mesh";
+const NO_PEERING: &str = "there is no cluster peering";
 
 /// Consul's mesh and peering settings. They are recognized in files and flags, but not stored in
 /// the configuration.
@@ -36,15 +37,11 @@ pub(super) const ROWS: &[Setting] = &[
     ),
     row("default_intention_policy", Text, Idle(NO_MESH)),
     row("enable_central_service_config", Switch, Idle(NO_MESH)),
-    row(
-        "peering.enabled",
-        Switch,
-        Idle("there is no cluster peering"),
-    ),
+    row("peering.enabled", Switch, Idle(NO_PEERING)),
     row(
         "peering.test_allow_peer_registrations",
         Switch,
-        Idle("there is no cluster peering"),
+        Idle(NO_PEERING),
     ),
     row(
         "performance.enable_xds_load_balancing",

@@ -163,7 +163,7 @@ fn client_id(text: &str) -> Result<String, &'static str> {
 }
 
 fn addresses(it: &mut Reader<'_>) -> Option<Vec<IpAddr>> {
-    let (key, texts) = (it.setting.key, it.list(|text| Ok(text.to_owned()))?);
+    let (key, texts) = (it.setting.key, it.list(str::parse::<String>)?);
     let parsed = texts.iter().filter_map(|text| {
         let ignore = |_: &_| {
             it.report

@@ -111,6 +111,6 @@ plain! {
     u32, u64, usize => |it| it.number(0..=COUNT_MAX);
     Duration => |it| it.parse_required(duration);
     String, PathBuf, Secret => |it| it.text().map(Self::from);
-    Vec<String> => |it| it.list(|text| Ok(text.to_owned()));
+    Vec<String> => |it| it.list(str::parse::<String>);
     Option<bool>, Option<String>, Option<PathBuf>, Option<Secret> => |it| Plain::read(it).map(Some);
 }

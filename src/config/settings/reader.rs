@@ -105,9 +105,9 @@ impl<'a> Reader<'a> {
     }
 
     /// Parses each element of a list.
-    pub(super) fn list<T>(
+    pub(super) fn list<T, E: Display>(
         &mut self,
-        parse: impl Fn(&str) -> Result<T, &'static str>,
+        parse: impl Fn(&str) -> Result<T, E>,
     ) -> Option<Vec<T>> {
         let elements = self.elements()?.iter();
         let parsed = elements.filter_map(|value| self.accept(value, parse(&plain_text(value))));
