@@ -37,9 +37,7 @@ pub(super) fn run(matches: &ArgMatches, world: &mut World) -> Result<(), Failure
     }
     let row = |one: config::Explained| {
         let from = one.from.join(", ");
-        let note = one
-            .note
-            .map_or_else(String::new, |note| format!(" ({note})"));
+        let note = one.note.map_or_default(|note| format!(" ({note})"));
         vec![
             one.key.to_owned(),
             one.value.to_string(),

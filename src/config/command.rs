@@ -91,7 +91,7 @@ fn setting_arg(setting: &Setting) -> Option<Arg> {
     let flag = setting.flag?;
     let default = setting
         .default
-        .map_or_else(String::new, |default| format!(" [default: {default}]"));
+        .map_or_default(|default| format!(" [default: {default}]"));
     let arg = Arg::new(flag)
         .long(flag)
         .help_heading(setting.heading)
@@ -137,9 +137,7 @@ impl CommandLine {
     /// to be [`command()`]: a flag that the parser does not define counts as not given.
     pub fn from_matches(matches: &ArgMatches) -> Self {
         let flags = settings::all().flat_map(|setting| {
-            let texts = setting
-                .flag
-                .map_or_else(Vec::new, |flag| texts(matches, flag));
+            let texts = setting.flag.map_or_default(|flag| texts(matches, flag));
             texts.into_iter().map(move |text| (setting, text))
         });
         Self {

@@ -190,5 +190,5 @@ fn did_you_mean(key: &str, nearest: Option<&str>) -> String {
     if let Some(entry) = super::nearest::replacing_join(key) {
         return format!("; write retry_join = [\"{entry}\"]");
     }
-    nearest.map_or_else(String::new, |name| format!("; did you mean {name}?"))
+    nearest.map_or_default(|name| format!("; did you mean {name}?"))
 }

@@ -172,25 +172,23 @@ pub(super) fn format_of(path: &Path) -> Option<Format> {
 }
 
 /// Reads a file and adds its settings.
-pub(super) fn add(file: &Found, layers: &mut Layers<'_>) -> Result<(), ConfigError> {
+pub(super) fn add(file: &Found, layers: &mut Layers<'_>) {
     let place = Place::start_of(shown(&file.path));
-    let text = read(&file.path)?;
-    add_text(&text, file.format, &place, layers)
+    match read(&file.path) {
+        Ok(text) => add_text(&text, file.format, &place, layers),
+        Err(error) => layers.report().error(error),
+    }
 }
 
 /// Adds the settings in a document.
-pub(super) fn add_text(
-    text: &str,
-    format: Format,
-    place: &Place,
-    layers: &mut Layers<'_>,
-) -> Result<(), ConfigError> {
-    let entries = format.parse(text).map_err(|error| ConfigError::Syntax {
-        place: place.at(error.pos).to_string(),
-        why: error.why,
-    })?;
-    layers.add_entries(entries, place);
-    Ok(())
+pub(super) fn add_text(text: &str, format: Format, place: &Place, layers: &mut Layers<'_>) {
+    match format.parse(text) {
+        Ok(entries) => layers.add_entries(entries, place),
+        Err(error) => layers.report().error(ConfigError::Syntax {
+            place: place.at(error.pos).to_string(),
+            why: error.why,
+        }),
+    }
 }
 
 fn read(path: &Path) -> Result<String, ConfigError> {

@@ -308,31 +308,23 @@ impl Unchecked {
         machine: &Machine,
         check_query: QueryCheck,
     ) -> Result<(Loaded, Merged), ConfigErrors> {
-        let Self {
-            merged,
-            mut report,
-            dev,
-            paths,
-            ..
-        } = self;
+        let mut report = self.report;
         let found = report.errors.len();
-        let checked = settings::read(&merged, machine, check_query, dev, &mut report);
+        let checked = settings::read(&self.merged, machine, check_query, self.dev, &mut report);
         report.drop_consequences(found);
         if let Some(config) = &checked {
-            files::refuse_unused_secret(&paths, config, &mut report);
+            files::refuse_unused_secret(&self.paths, config, &mut report);
         }
-        let Report {
-            errors, warnings, ..
-        } = report;
-        if let Some(errors) = ConfigErrors::from_list(errors) {
+        if let Some(errors) = ConfigErrors::from_list(report.errors) {
             return Err(errors);
         }
         let defect = || ConfigErrors::one(ConfigError::Merge { key: String::new() });
         let mut config = checked.ok_or_else(defect)?;
         if config.auto_reload_config {
-            config.config_paths = paths;
+            config.config_paths = self.paths;
         }
-        Ok((Loaded { config, warnings }, merged))
+        let warnings = report.warnings;
+        Ok((Loaded { config, warnings }, self.merged))
     }
 }
 
@@ -385,17 +377,13 @@ fn add_sources(given: CommandLine, layers: &mut Layers<'_>) {
         Err(error) => layers.report().error(error),
         Ok(format) => {
             for file in files::find(&given.paths, format, layers.report()) {
-                if let Err(error) = files::add(&file, layers) {
-                    layers.report().error(error);
-                }
+                files::add(&file, layers);
             }
         }
     }
     add_flags(others, layers);
     for (at, text) in given.fragments.iter().enumerate() {
         let place = Place::start_of(format!("-hcl#{}", at + 1));
-        if let Err(error) = files::add_text(text, Format::Hcl, &place, layers) {
-            layers.report().error(error);
-        }
+        files::add_text(text, Format::Hcl, &place, layers);
     }
 }

@@ -85,8 +85,6 @@ pub(super) fn plain_text(value: &Value) -> String {
         Value::Array(_, items) if items.is_empty() => String::new(),
         Value::Dict(..) => "{...}".to_owned(),
         Value::Array(..) => "[...]".to_owned(),
-        number => number
-            .to_i128()
-            .map_or_else(String::new, |number| number.to_string()),
+        number => number.to_i128().map_or_default(|number| number.to_string()),
     }
 }

@@ -56,7 +56,7 @@ fn did_you_mean(name: &str, nearest: Option<&str>) -> String {
     if let Some(entry) = replacing_join(name) {
         return format!("; write -retry-join \"{entry}\"");
     }
-    nearest.map_or_else(String::new, |name| format!("; did you mean -{name}?"))
+    nearest.map_or_default(|name| format!("; did you mean -{name}?"))
 }
 
 /// Converts Go-style arguments such as `-node a` to clap's form, `--node=a`. The first item of

@@ -17,7 +17,7 @@ pub(super) fn parse(texts: &[String], show_secrets: bool, world: &mut World) -> 
 
 fn object(pairs: Vec<(String, String)>, show_secrets: bool) -> Map<String, Value> {
     let named = pairs.iter().find(|(key, _)| key == "provider");
-    let provider = named.map_or_else(String::new, |(_, name)| name.clone());
+    let provider = named.map_or_default(|(_, name)| name.clone());
     let shown = |(key, value): (String, String)| {
         let value = if show_secrets {
             value

@@ -164,7 +164,7 @@ impl Plan {
     pub(super) fn differences(&self) -> Vec<&'static Setting> {
         self.current
             .as_ref()
-            .map_or_else(Vec::new, |current| current.differences(&self.next))
+            .map_or_default(|current| current.differences(&self.next))
     }
 
     /// A line for each setting that gets another value. Secrets are hidden.

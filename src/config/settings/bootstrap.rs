@@ -118,7 +118,7 @@ fn check_conflicts(it: &mut Reader<'_>, is_server: bool, bootstrap: bool, number
 /// Describes a setting's value and where it was set, for use in an error message. For example:
 /// `server = false from default`.
 fn origin(it: &Reader<'_>, key: &str) -> String {
-    it.merged.find(key).map_or_else(String::new, |value| {
+    it.merged.find(key).map_or_default(|value| {
         let place = it.merged.place(value);
         format!("{key} = {} from {place}", plain_text(value))
     })

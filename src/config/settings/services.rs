@@ -110,7 +110,7 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
         let fields = Loose::new(json.clone()).map_err(DefinitionError::from);
         match fields.and_then(parse) {
             Err(why) => {
-                let name = name.map_or_else(String::new, |name| format!(" ({name})"));
+                let name = name.map_or_default(|name| format!(" ({name})"));
                 it.refuse(block, format!("is invalid{name}: {why}"));
             }
             Ok((checks, _)) if !runs_scripts && checks.iter().any(|one| one.probe.is_script()) => {

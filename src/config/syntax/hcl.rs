@@ -57,17 +57,14 @@ impl Parser<'_> {
             let pos = self.cursor.pos();
             check_depth(depth + keys.len(), pos)?;
             match self.cursor.peek() {
-                Some('{') => {
-                    let value = self.value(depth + keys.len())?;
-                    return nest(keys, value, pos);
-                }
-                Some('=') => break,
+                Some('{' | '=') => break,
                 Some('"') => keys.extend(self.key()?),
                 Some(c) if is_key_start(c) => keys.extend(self.key()?),
                 _ => return self.cursor.unexpected("`=` or `{`"),
             }
         }
-        self.cursor.next();
+        // A block needs no `=`.
+        self.cursor.eat("=");
         self.skip_whitespace()?;
         let pos = self.cursor.pos();
         let value = self.value(depth + keys.len())?;

@@ -145,8 +145,6 @@ fn check_depth(depth: usize, pos: Position) -> Result<(), SyntaxError> {
     if depth <= DEPTH_MAX {
         return Ok(());
     }
-    Err(SyntaxError {
-        pos,
-        why: format!("blocks and lists nest deeper than {DEPTH_MAX}"),
-    })
+    let why = format!("blocks and lists nest deeper than {DEPTH_MAX}");
+    Err(SyntaxError { pos, why })
 }

@@ -132,7 +132,7 @@ fn stage(name: &str, args: &[Value]) -> Result<Value, String> {
         }
         _ => {
             let meant = nearest(name, NAMES);
-            let meant = meant.map_or_else(String::new, |meant| format!("; did you mean {meant}?"));
+            let meant = meant.map_or_default(|meant| format!("; did you mean {meant}?"));
             return Err(format!(
                 "has a template with the unknown function {name}{meant}"
             ));
@@ -149,8 +149,7 @@ fn reachable(all: &[Interface], is_private: bool) -> Result<Vec<Interface>, Stri
 }
 
 fn first(list: &[Interface]) -> String {
-    list.first()
-        .map_or_else(String::new, |one| one.addr.to_string())
+    list.first().map_or_default(|one| one.addr.to_string())
 }
 
 fn join(list: &[Interface], by: &str, between: &str) -> Result<String, String> {
@@ -211,18 +210,14 @@ fn select(
             Box::new(move |one| ranges.iter().any(|ranges| is_in(one.addr, ranges)))
         }
         "type" => {
-            if !words
-                .iter()
-                .all(|word| ["ip", "ipv4", "ipv6"].contains(&word.as_str()))
-            {
+            let is_known = |word: &String| ["ip", "ipv4", "ipv6"].contains(&word.as_str());
+            if !words.iter().all(is_known) {
                 return Err(invalid());
             }
-            let is = |word: &str, one: &Interface| match word {
-                "ipv4" => one.addr.is_ipv4(),
-                "ipv6" => one.addr.is_ipv6(),
-                _ => true,
-            };
-            Box::new(move |one| words.iter().any(|word| is(word, one)))
+            Box::new(move |one| {
+                let own = if one.addr.is_ipv4() { "ipv4" } else { "ipv6" };
+                words.iter().any(|word| word == "ip" || word == own)
+            })
         }
         "size" => {
             let bits: u32 = what.parse().map_err(|_invalid| invalid())?;
