@@ -14,14 +14,14 @@ use object_store::path::Path;
 use object_store::{
     BackoffConfig, CredentialProvider, ObjectStore, RetryConfig, StaticCredentialProvider,
 };
-use quorate_base::host::propagate_panic;
+use quorate_base::host::run_blocking;
 use quorate_base::types::aws_domain;
 use quorate_providers::internal::{AwsSource, StorageAccess};
 use quorate_providers::{Io, Query, ResolveError};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::error::{Action, StoreError, innermost, refuses_credentials};
+use super::error::{Action, StoreError, refuses_credentials};
 use super::transport::Transport;
 use super::{Bucket, BucketError, RECORD_TIMEOUT, silence};
 use crate::{Location, Service};
@@ -126,24 +126,24 @@ async fn connect(location: &Location, io: &Io, queries: &[Query]) -> Result<Buck
         route: Arc::new(access.route().await?),
     };
     let store = match location.service {
-        Service::Azure => azure(location, http, access),
-        Service::Google => google(location, http, access),
+        Service::Azure => azure(location, http, access)?,
+        Service::Google => google(location, http, access)?,
         _ => s3(location, http, access).await?,
     };
     let root = Path::parse(location.path.join("/")).map_err(|error| error.to_string())?;
-    Ok(bucket(store.map_err(|error| innermost(&error))?, root))
+    Ok(bucket(store, root))
 }
 
 /// The folder has to exist, because a missing one may be a disk that is not mounted.
 async fn folder(location: &Location) -> Result<Store, StoreError> {
     let place = location.clone();
-    let opening = tokio::task::spawn_blocking(move || {
+    let opening = run_blocking(move || {
         let path = place.folder();
         std::fs::read_dir(&path).map_err(|error| StoreError::new(&error, Action::List, &place))?;
-        LocalFileSystem::new_with_prefix(path).map_err(|error| StoreError::from(innermost(&error)))
+        LocalFileSystem::new_with_prefix(path).map_err(StoreError::from)
     });
-    let opened =
-        propagate_panic(opening.await).ok_or_else(|| "the agent is stopping".to_owned())?;
+    let stopped = || "the agent is stopping".to_owned();
+    let opened = opening.await.ok_or_else(stopped)?;
     Ok(Arc::new(opened?.with_fsync(true)))
 }
 
@@ -164,7 +164,7 @@ async fn s3(
     location: &Location,
     http: Transport,
     access: StorageAccess,
-) -> Result<object_store::Result<Store>, StoreError> {
+) -> Result<Store, StoreError> {
     let (io, variable) = (http.io.clone(), |name| http.io.environment().value(name));
     let endpoint = location.endpoint.clone();
     let endpoint = endpoint
@@ -207,8 +207,7 @@ async fn s3(
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     if let Some(sse) = &location.sse {
-        let option = "aws_server_side_encryption".parse();
-        builder = builder.with_config(option.map_err(|error| innermost(&error))?, sse);
+        builder = builder.with_config("aws_server_side_encryption".parse()?, sse);
     }
     if let Some(key) = &location.kms_key {
         builder = builder.with_sse_kms_encryption(key);
@@ -221,7 +220,7 @@ async fn s3(
         })),
         None => renewed(move || aws_credential(access.clone(), region.clone()).boxed()),
     };
-    Ok(builder.with_credentials(credentials).build().map(shared))
+    Ok(Arc::new(builder.with_credentials(credentials).build()?))
 }
 
 async fn aws_credential(
@@ -236,11 +235,7 @@ async fn aws_credential(
     })
 }
 
-fn azure(
-    location: &Location,
-    http: Transport,
-    access: StorageAccess,
-) -> object_store::Result<Store> {
+fn azure(location: &Location, http: Transport, access: StorageAccess) -> Result<Store, StoreError> {
     let io = http.io.clone();
     let mut builder = MicrosoftAzureBuilder::new()
         .with_account(location.account.clone().unwrap_or_default())
@@ -256,14 +251,14 @@ fn azure(
         Some(key) => builder.with_access_key(key),
         None => builder.with_credentials(bearer(access, AzureCredential::BearerToken)),
     };
-    builder.build().map(shared)
+    Ok(Arc::new(builder.build()?))
 }
 
 fn google(
     location: &Location,
     http: Transport,
     access: StorageAccess,
-) -> object_store::Result<Store> {
+) -> Result<Store, StoreError> {
     let mut builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(&location.bucket)
         .with_credentials(bearer(access, |bearer| GcpCredential { bearer }))
@@ -273,11 +268,7 @@ fn google(
     if let Some(endpoint) = &location.endpoint {
         builder = builder.with_base_url(endpoint);
     }
-    builder.build().map(shared)
-}
-
-fn shared(store: impl ObjectStore) -> Store {
-    Arc::new(store)
+    Ok(Arc::new(builder.build()?))
 }
 
 fn bearer<T: Send + Sync + 'static>(

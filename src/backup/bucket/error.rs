@@ -66,6 +66,12 @@ impl From<String> for StoreError {
     }
 }
 
+impl From<object_store::Error> for StoreError {
+    fn from(error: object_store::Error) -> Self {
+        innermost(&error).into()
+    }
+}
+
 impl From<ResolveError> for StoreError {
     fn from(error: ResolveError) -> Self {
         let cause = error.source().map(innermost);

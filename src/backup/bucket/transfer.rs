@@ -7,8 +7,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::ObjectStoreExt as _;
-use quorate_base::host::{chunked, propagate_panic};
-use tokio::task::spawn_blocking;
+use quorate_base::host::{chunked, run_blocking};
 
 use super::encryption::{Decrypting, HEADER_BYTES_MAX};
 use super::error::Action;
@@ -177,7 +176,7 @@ impl Bucket {
             at = range.end;
             let part = self.store.get_range(&path, range);
             let part = self.call((Action::Read, name, BULK_TIMEOUT), part).await?;
-            let opening = spawn_blocking(move || {
+            let opening = run_blocking(move || {
                 let written = decrypting
                     .next(&part, at == size)
                     .map(|plain| to.write_all(&plain));
@@ -185,7 +184,7 @@ impl Bucket {
             });
             let stopped = || BucketError::store("the agent is stopping");
             let written;
-            (decrypting, to, written) = propagate_panic(opening.await).ok_or_else(stopped)?;
+            (decrypting, to, written) = opening.await.ok_or_else(stopped)?;
             let written = written.ok_or_else(damaged)?;
             written.map_err(|error| {
                 BucketError::store(format!("cannot keep the download: {error}"))

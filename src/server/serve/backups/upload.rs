@@ -7,13 +7,12 @@ use quorate_autojoin::cloud::{META_CLOUD, META_INSTANCE, META_SCOPE};
 use quorate_backup::bucket::{Bucket, BucketError, Header, Keys, Label};
 use quorate_backup::stop::{LastBackup, last_backup};
 use quorate_backup::{Backup, Machine, Name, Position, Server};
-use quorate_base::host::{Hashed, propagate_panic};
+use quorate_base::host::{Hashed, run_blocking};
 use quorate_base::log::{info, warn};
 use quorate_base::types::ClusterId;
 use quorate_gossip::{Gossip, Key};
 use quorate_raft::{PeerStatus, Raft};
 use quorate_state::State;
-use tokio::task::spawn_blocking;
 
 /// A state that is ready to be compared with a backup, or to become one.
 pub struct Upload {
@@ -175,11 +174,11 @@ pub fn describe(raft: &Raft, server: &PeerStatus) -> Server {
 
 /// The digest of all that a backup should not lose.
 async fn digest(state: State) -> Result<Vec<u8>, BucketError> {
-    let hashing = spawn_blocking(move || {
+    let hashing = run_blocking(move || {
         let mut hashed = io::BufWriter::new(Hashed::new(io::sink()));
         state.without_passing_data().export(&mut hashed)?;
         io::Result::Ok(hashed.into_inner()?.finish().as_ref().to_vec())
     });
-    let digest = propagate_panic(hashing.await).and_then(Result::ok);
+    let digest = hashing.await.and_then(Result::ok);
     digest.ok_or_else(|| BucketError::store("cannot read the state"))
 }
