@@ -218,11 +218,9 @@ impl Refusal {
     fn remedy(&self, action: Action, place: &Location) -> Option<String> {
         let bucket = &place.bucket;
         Some(match &self.cause {
-            Cause::Permission => {
-                return self
-                    .named_permission()
-                    .or_else(|| permission(action, place));
-            }
+            Cause::Permission => self
+                .named_permission()
+                .or_else(|| permission(action, place))?,
             Cause::Credentials => {
                 format!("Give this machine credentials that the store of {bucket} accepts.")
             }
@@ -253,56 +251,43 @@ impl Refusal {
         let resource = word_after("on resource: ")?
             .replace("&quot;", "")
             .replace('"', "");
-        Some(format!(
-            "Allow `{action}` on {resource} for this machine's IAM role or user."
-        ))
+        Some(allow_in_aws(action, &resource))
     }
 }
 
 fn permission(action: Action, place: &Location) -> Option<String> {
+    let (of_s3, of_azure, of_google) = match action {
+        Action::List => ("ListBucket", "read", "objects.list"),
+        Action::Read => ("GetObject", "read", "objects.get"),
+        Action::Write => ("PutObject", "write", "objects.create"),
+        Action::Delete => ("DeleteObject", "delete", "objects.delete"),
+        Action::Abort => ("AbortMultipartUpload", "write", "multipartUploads.abort"),
+    };
     let bucket = &place.bucket;
     match place.service {
         Service::Folder => None,
         Service::S3 => {
-            let objects = format!("{bucket}/{}", place.below("*").path.join("/"));
-            let (name, resource) = match action {
-                Action::List => ("ListBucket", bucket),
-                Action::Read => ("GetObject", &objects),
-                Action::Write => ("PutObject", &objects),
-                Action::Delete => ("DeleteObject", &objects),
-                Action::Abort => ("AbortMultipartUpload", &objects),
+            let resource = match action {
+                Action::List => bucket.clone(),
+                _ => format!("{bucket}/{}", place.below("*").path.join("/")),
             };
-            Some(format!(
-                "Allow `s3:{name}` on {resource} for this machine's IAM role or user."
-            ))
+            Some(allow_in_aws(&format!("s3:{of_s3}"), &resource))
         }
-        Service::Azure => {
-            let name = match action {
-                Action::List | Action::Read => "read",
-                Action::Write | Action::Abort => "write",
-                Action::Delete => "delete",
-            };
-            Some(format!(
-                "Assign this machine's identity a role with the data action `blobs/{name}`, such as \
-                 Storage Blob Data Contributor, on the container {bucket}."
-            ))
-        }
-        Service::Google => {
-            let name = match action {
-                Action::List => "objects.list",
-                Action::Read => "objects.get",
-                Action::Write => "objects.create",
-                Action::Delete => "objects.delete",
-                Action::Abort => "multipartUploads.abort",
-            };
-            // Google has one code for a missing permission and a missing scope.
-            Some(format!(
-                "Grant this machine's service account the role `roles/storage.objectUser`, which has \
-                 `storage.{name}`, on the bucket {bucket}. A VM also needs the access scope \
-                 `devstorage.read_write` or `cloud-platform`."
-            ))
-        }
+        Service::Azure => Some(format!(
+            "Assign this machine's identity a role with the data action `blobs/{of_azure}`, such as \
+             Storage Blob Data Contributor, on the container {bucket}."
+        )),
+        // Google has one code for a missing permission and a missing scope.
+        Service::Google => Some(format!(
+            "Grant this machine's service account the role `roles/storage.objectUser`, which has \
+             `storage.{of_google}`, on the bucket {bucket}. A VM also needs the access scope \
+             `devstorage.read_write` or `cloud-platform`."
+        )),
     }
+}
+
+fn allow_in_aws(action: &str, resource: &str) -> String {
+    format!("Allow `{action}` on {resource} for this machine's IAM role or user.")
 }
 
 fn of_folder(error: &io::Error, place: &Location) -> Option<String> {
