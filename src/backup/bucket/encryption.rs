@@ -141,10 +141,8 @@ impl Keys {
     pub fn header(&self, name: String, label: Label) -> Header {
         let salt = HEXLOWER.encode(&rand::random::<[u8; 32]>());
         let gossip_key = label.gossip_key.and_then(|key| {
-            let (cipher, mut bytes) = (
-                Segments::new(&self.first, salt.as_bytes()).cipher,
-                key.secret().to_vec(),
-            );
+            let mut bytes = key.secret().to_vec();
+            let cipher = cipher(&self.first, salt.as_bytes());
             cipher.encrypt_in_place(0, true, &[], &mut bytes).ok()?;
             Some(HEXLOWER.encode(&bytes))
         });
@@ -165,7 +163,7 @@ impl Keys {
         let mut bytes = HEXLOWER
             .decode(header.gossip_key.as_ref()?.as_bytes())
             .ok()?;
-        let cipher = Segments::new(self.secret_of(header)?, header.salt.as_bytes()).cipher;
+        let cipher = cipher(self.secret_of(header)?, header.salt.as_bytes());
         cipher.decrypt_in_place(0, true, &[], &mut bytes).ok()?;
         Key::new(&bytes).ok()
     }
@@ -229,6 +227,12 @@ fn derive(secret: &[u8], salt: &[u8], purpose: &str) -> [u8; 32] {
     key
 }
 
+fn cipher(secret: &[u8], start: &[u8]) -> Cipher {
+    // The key is used once, so the nonce needs no random part.
+    let nonce = Nonce::<Aes256Gcm, Cipher>::default();
+    Cipher::new(&derive(secret, start, "segments").into(), &nonce)
+}
+
 /// The position in a backup, and the segment that is not complete yet.
 struct Segments {
     cipher: Box<Cipher>,
@@ -238,13 +242,8 @@ struct Segments {
 
 impl Segments {
     fn new(secret: &[u8], start: &[u8]) -> Self {
-        // The key is used once, so the nonce needs no random part.
-        let (key, nonce) = (
-            derive(secret, start, "segments"),
-            Nonce::<Aes256Gcm, Cipher>::default(),
-        );
         Self {
-            cipher: Box::new(Cipher::new(&key.into(), &nonce)),
+            cipher: Box::new(cipher(secret, start)),
             position: 0,
             buffer: Vec::new(),
         }
