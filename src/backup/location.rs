@@ -145,11 +145,10 @@ impl FromStr for Location {
             return Err("has a user or a password; credentials come from the machine".to_owned());
         }
         let is_letter = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-        let has_bucket = !bucket.is_empty() && bucket.chars().all(is_letter);
         if url.port().is_some() {
             return Err("has a port; name the server with ?endpoint=URL".to_owned());
         } else if (service == Service::Folder) != bucket.is_empty()
-            || service != Service::Folder && !has_bucket
+            || !bucket.chars().all(is_letter)
         {
             return Err(unknown());
         }
