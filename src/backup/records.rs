@@ -8,14 +8,16 @@ use std::str::FromStr;
 
 use quorate_base::types::{ClusterId, RaftId};
 use serde::{Deserialize, Serialize};
-use serde_with::{As, DisplayFromStr};
+use serde_with::{As, DeserializeFromStr, DisplayFromStr, SerializeDisplay};
 
 /// Stores a value as an operator knows it, where an id would otherwise be a number.
 pub(super) type AsText = As<DisplayFromStr>;
 pub(super) type AsTexts = As<BTreeSet<DisplayFromStr>>;
 
 /// The name of a backup below its datacenter: `CLUSTER/INDEX-RANDOM.backup`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, SerializeDisplay, DeserializeFromStr,
+)]
 pub struct Name {
     pub cluster: ClusterId,
     /// Orders a cluster's backups. It is the index of the state, unless that has ever gone back.
@@ -197,16 +199,4 @@ pub struct Restored {
     pub at_ms: u64,
     /// Names the first of the backup's sessions that never expire.
     pub sessions_without_ttl: String,
-}
-
-impl Serialize for Name {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        AsText::serialize(self, serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for Name {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        AsText::deserialize(deserializer)
-    }
 }
