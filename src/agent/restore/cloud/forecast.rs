@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep};
 
 use super::super::advice::NEEDS_OPERATOR;
 use super::super::observe::READ_INTERVAL;
-use super::ask_cloud;
-use super::leftovers::{Leftovers, answering};
+use super::Witness;
+use super::leftovers::Leftovers;
 use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
@@ -35,6 +35,7 @@ pub(crate) async fn forecast(
     if !backups.obeys_store || !components.config.cloud.enabled {
         return;
     }
+    let witness = Witness::new(components, stores, evidence.clone());
     let (mut silent_since, mut failing_since) = (BTreeMap::new(), None::<Instant>);
     loop {
         sleep(READ_INTERVAL).await;
@@ -45,11 +46,11 @@ pub(crate) async fn forecast(
             continue;
         };
         let asked = async {
-            ask_cloud(components, stores, &manifest.servers).await?;
+            witness.ask_cloud(&manifest.servers).await?;
             // A server that is down is no leftover while it belongs to the cluster.
-            let (mut known, servers) = (answering(components, evidence), raft.status().peers);
+            let (mut known, servers) = (witness.answering(), raft.status().peers);
             known.extend(servers.iter().map(|server| server.peer.rpc_addr.ip()));
-            Leftovers::find(components, stores, &manifest, &manifest.servers, known).await
+            witness.leftovers(&manifest, &manifest.servers, known).await
         };
         let warning = match Box::pin(asked).await {
             Ok(found) => {

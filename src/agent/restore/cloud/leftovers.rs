@@ -8,11 +8,8 @@ use quorate_backup::{Manifest, Server};
 use quorate_base::types::{Member, MemberStatus, chain, short_list};
 use quorate_directory::{Observation, Verdict};
 use quorate_providers::{Host, Instance};
-use quorate_server::serve::backups::Stores;
-use tokio::sync::watch;
 
-use crate::components::Components;
-use crate::membership::evidence::Evidence;
+use super::Witness;
 
 /// What may be a server of the manifest's cluster.
 pub(super) struct Leftovers {
@@ -23,51 +20,6 @@ pub(super) struct Leftovers {
 }
 
 impl Leftovers {
-    /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source
-    /// cannot list all machines.
-    pub(super) async fn find(
-        components: &Components,
-        stores: &Stores,
-        manifest: &Manifest,
-        listed: &[Server],
-        known: BTreeSet<IpAddr>,
-    ) -> Result<Self, String> {
-        let may_hold_data = |instance: &&Instance| {
-            let mut hosts = instance.addresses.iter().map(|address| &address.host);
-            !Verdict::of(Observation::Listed(instance)).is_gone()
-                && !hosts.any(|host| matches!(host, Host::Ip(ip) if known.contains(ip)))
-        };
-        let mut machines = Vec::new();
-        for query in &stores.queries {
-            let list = components.directory.new_list(query).await;
-            if let Some(error) = list.error() {
-                return Err(format!(
-                    "retry_join cannot list all machines: {}",
-                    chain(error)
-                ));
-            }
-            let seen = list.answer.iter().flat_map(|answer| &answer.seen);
-            let instances = seen.map(|(instance, _)| instance);
-            machines.extend(instances.filter(may_hold_data).map(Instance::label));
-        }
-        let is_unlisted = |member: &&Member| {
-            let role = member.info.server();
-            // The manifest of a lost cluster lists only its survivors.
-            !manifest.is_lost()
-                && member.info.cluster == Some(manifest.cluster)
-                && member.status == MemberStatus::Failed
-                && role.is_some_and(|role| listed.iter().all(|known| known.raft_id != role.raft_id))
-        };
-        let members = components.gossip.servers();
-        let unlisted = members.iter().filter(is_unlisted);
-        Ok(Self {
-            members: unlisted
-                .map(|member| member.info.name.to_string())
-                .collect(),
-            machines,
-        })
-    }
-
     /// What a restore waits for, and the remedy.
     pub(super) fn describe(&self) -> Option<(String, String)> {
         if let Some(first) = self.members.first() {
@@ -95,19 +47,62 @@ impl Leftovers {
     }
 }
 
-/// The addresses at which an agent answers. One that has left or failed was once reached too.
-pub(super) fn answering(
-    components: &Components,
-    evidence: &watch::Receiver<Evidence>,
-) -> BTreeSet<IpAddr> {
-    let (members, evidence) = (components.gossip.members(), evidence.borrow());
-    let mut known: BTreeSet<_> = evidence.reached.iter().map(SocketAddr::ip).collect();
-    let (alive, gone): (Vec<_>, Vec<_>) = members
-        .iter()
-        .partition(|member| member.status == MemberStatus::Alive);
-    for member in gone {
-        known.remove(&member.info.gossip_addr.ip());
+impl Witness<'_> {
+    /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source
+    /// cannot list all machines.
+    pub(super) async fn leftovers(
+        &self,
+        manifest: &Manifest,
+        listed: &[Server],
+        known: BTreeSet<IpAddr>,
+    ) -> Result<Leftovers, String> {
+        let may_hold_data = |instance: &&Instance| {
+            let mut hosts = instance.addresses.iter().map(|address| &address.host);
+            !Verdict::of(Observation::Listed(instance)).is_gone()
+                && !hosts.any(|host| matches!(host, Host::Ip(ip) if known.contains(ip)))
+        };
+        let mut machines = Vec::new();
+        for query in &self.stores.queries {
+            let list = self.components.directory.new_list(query).await;
+            if let Some(error) = list.error() {
+                return Err(format!(
+                    "retry_join cannot list all machines: {}",
+                    chain(error)
+                ));
+            }
+            let seen = list.answer.iter().flat_map(|answer| &answer.seen);
+            let instances = seen.map(|(instance, _)| instance);
+            machines.extend(instances.filter(may_hold_data).map(Instance::label));
+        }
+        let is_unlisted = |member: &&Member| {
+            let role = member.info.server();
+            // The manifest of a lost cluster lists only its survivors.
+            !manifest.is_lost()
+                && member.info.cluster == Some(manifest.cluster)
+                && member.status == MemberStatus::Failed
+                && role.is_some_and(|role| listed.iter().all(|known| known.raft_id != role.raft_id))
+        };
+        let members = self.components.gossip.servers();
+        let unlisted = members.iter().filter(is_unlisted);
+        Ok(Leftovers {
+            members: unlisted
+                .map(|member| member.info.name.to_string())
+                .collect(),
+            machines,
+        })
     }
-    known.extend(alive.iter().map(|member| member.info.gossip_addr.ip()));
-    known
+
+    /// The addresses at which an agent answers. One that has left or failed was once reached too.
+    pub(super) fn answering(&self) -> BTreeSet<IpAddr> {
+        let (members, evidence) = (self.components.gossip.members(), self.evidence.borrow());
+        let mut known: BTreeSet<_> = evidence.reached.iter().map(SocketAddr::ip).collect();
+        let (alive, gone): (Vec<_>, Vec<_>) = members
+            .iter()
+            .partition(|member| member.status == MemberStatus::Alive);
+        for member in gone {
+            known.remove(&member.info.gossip_addr.ip());
+        }
+        known.extend(alive.iter().map(|member| member.info.gossip_addr.ip()));
+        known
+    }
 }

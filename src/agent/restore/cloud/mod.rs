@@ -1,7 +1,7 @@
 //! Asks the cloud whether the machines of a cluster are gone.
 //!
 //! The cloud has to say so twice. The manifest's list may be out of date, so there must be no
-//! [`Leftovers`] either.
+//! [`leftovers`] either.
 
 mod forecast;
 mod leftovers;
@@ -20,7 +20,6 @@ use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::leftovers::{Leftovers, answering};
 use crate::components::Components;
 use crate::membership::evidence::Evidence;
 
@@ -59,11 +58,10 @@ impl<'a> Witness<'a> {
     pub(super) async fn report(&mut self, manifest: &Manifest, servers: &[Server]) -> CloudReport {
         let before = self.gone.take();
         let before = before.filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
-        let (mut lag, existing) =
-            match Box::pin(ask_cloud(self.components, self.stores, servers)).await {
-                Ok(answer) => answer,
-                Err(why) => return CloudReport::Unknown(why),
-            };
+        let (mut lag, existing) = match Box::pin(self.ask_cloud(servers)).await {
+            Ok(answer) => answer,
+            Err(why) => return CloudReport::Unknown(why),
+        };
         lock(&self.components.backups.existing_machines).clone_from(&existing);
         if !existing.is_empty() {
             let existing = short_list(existing);
@@ -87,9 +85,7 @@ impl<'a> Witness<'a> {
             && self.components.raft_view.borrow().leader.is_some();
         if !has_quorum {
             let listed = [servers, &manifest.servers].concat();
-            let known = answering(self.components, &self.evidence);
-            let found = Leftovers::find(self.components, self.stores, manifest, &listed, known);
-            let found = Box::pin(found).await;
+            let found = Box::pin(self.leftovers(manifest, &listed, self.answering())).await;
             if let Some(why) = found.map_or_else(Some, |found| found.obstacle()) {
                 return CloudReport::OtherMachines(why);
             }
@@ -100,56 +96,55 @@ impl<'a> Witness<'a> {
             CloudReport::Unconfirmed
         }
     }
-}
 
-/// Returns for how long the cloud has to repeat that the machines are gone, and the machines that it lists.
-async fn ask_cloud(
-    components: &Components,
-    stores: &Stores,
-    servers: &[Server],
-) -> Result<(Duration, Vec<String>), String> {
-    if servers.is_empty() {
-        return Ok((Duration::ZERO, Vec::new()));
-    }
-    let config = &components.config.cloud;
-    if !config.enabled {
-        return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
-    }
-    let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
-    let named = config.provider.as_deref();
-    let cloud = components.directory.own_cloud(named, &stores.queries).await;
-    let cloud = cloud.map_err(|error| match config.provider {
-        Some(_) => unasked(error),
-        None => "no cloud can confirm that: none was detected, cloud.provider names none, and a \
-            provider's list may be filtered"
-            .to_owned(),
-    })?;
-    let own = components.machine.id();
-    if own.id.is_empty() {
-        return Err("this server has not learnt its own machine yet".to_owned());
-    }
-    let mut machines = Vec::new();
-    for Server { name, machine, .. } in servers {
-        let machine = machine.clone().filter(|known| known.cloud == cloud.name());
-        let Machine { scope, id, .. } =
-            machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
-        machines.push(MachineId { scope, id });
-    }
-    let findings = components.directory.verdicts(&cloud, &own, &machines).await;
-    let findings = findings.map_err(unasked)?;
-    let (mut longest, mut existing) = (Duration::ZERO, Vec::new());
-    for ((server, finding), machine) in servers.iter().zip(findings).zip(machines) {
-        match (finding.verdict, finding.error) {
-            (Verdict::Gone(witness), _) => longest = longest.max(witness.confirmation()),
-            (Verdict::Unknown, Some(error)) => {
-                let (name, error) = (&server.name, chain(&error));
-                return Err(format!("the cloud cannot tell for {name}: {error}"));
-            }
-            (Verdict::Unknown, None) => {
-                return Err("the cloud also denies this server's own machine".to_owned());
-            }
-            _ => existing.push(format!("{} ({})", server.name, machine.id)),
+    /// Returns for how long the cloud has to repeat that the machines are gone, and the machines that it lists.
+    async fn ask_cloud(&self, servers: &[Server]) -> Result<(Duration, Vec<String>), String> {
+        let (components, stores) = (self.components, self.stores);
+        if servers.is_empty() {
+            return Ok((Duration::ZERO, Vec::new()));
         }
+        let config = &components.config.cloud;
+        if !config.enabled {
+            return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
+        }
+        let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
+        let named = config.provider.as_deref();
+        let cloud = components.directory.own_cloud(named, &stores.queries).await;
+        let cloud = cloud.map_err(|error| match config.provider {
+            Some(_) => unasked(error),
+            None => {
+                "no cloud can confirm that: none was detected, cloud.provider names none, and a \
+                provider's list may be filtered"
+                    .to_owned()
+            }
+        })?;
+        let own = components.machine.id();
+        if own.id.is_empty() {
+            return Err("this server has not learnt its own machine yet".to_owned());
+        }
+        let mut machines = Vec::new();
+        for Server { name, machine, .. } in servers {
+            let machine = machine.clone().filter(|known| known.cloud == cloud.name());
+            let Machine { scope, id, .. } =
+                machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
+            machines.push(MachineId { scope, id });
+        }
+        let findings = components.directory.verdicts(&cloud, &own, &machines).await;
+        let findings = findings.map_err(unasked)?;
+        let (mut longest, mut existing) = (Duration::ZERO, Vec::new());
+        for ((server, finding), machine) in servers.iter().zip(findings).zip(machines) {
+            match (finding.verdict, finding.error) {
+                (Verdict::Gone(witness), _) => longest = longest.max(witness.confirmation()),
+                (Verdict::Unknown, Some(error)) => {
+                    let (name, error) = (&server.name, chain(&error));
+                    return Err(format!("the cloud cannot tell for {name}: {error}"));
+                }
+                (Verdict::Unknown, None) => {
+                    return Err("the cloud also denies this server's own machine".to_owned());
+                }
+                _ => existing.push(format!("{} ({})", server.name, machine.id)),
+            }
+        }
+        Ok((longest, existing))
     }
-    Ok((longest, existing))
 }
