@@ -21,15 +21,11 @@ pub(super) async fn watch_leader(backups: &Backups) {
     let mut opened = None;
     loop {
         tokio::time::sleep(ASK_INTERVAL.min(backups.stores.config.interval)).await;
-        let Some((_, leader)) = backups
-            .raft
-            .status()
-            .leader
-            .filter(|_| !backups.is_leader())
-        else {
-            continue;
-        };
-        if let Some(view) = ask(backups, &leader).await {
+        let leader = backups.raft.status().leader;
+        if let Some((_, leader)) = leader
+            && !backups.is_leader()
+            && let Some(view) = ask(backups, &leader).await
+        {
             let warning = compare(backups, &leader, view, &mut opened).await;
             if !backups.is_leader() {
                 backups.warnings.set(WarningCode::BackupFailed, warning);
