@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_autojoin::bootstrap::{self, Expectation, Ledger, LedgerState, Peer, Proposal, Tally};
-use quorate_backup::bucket::Bucket;
+use quorate_backup::bucket::{Bucket, BucketError};
 use quorate_backup::{Machine, Name, Server, SuccessorRecord};
 use quorate_base::types::{ClusterId, RaftId};
 use quorate_server::protocol::call;
@@ -121,7 +121,7 @@ impl BootstrapDriver {
 
     /// Records the proposed cluster as the successor. Its members have promised by now, so none of
     /// them can take part in another.
-    pub(super) async fn claim(&self, plan: &Plan, tally: &Tally) -> Result<(), String> {
+    pub(super) async fn claim(&self, plan: &Plan, tally: &Tally) -> Result<(), BucketError> {
         let Plan { bucket, old, .. } = plan;
         let proposal = tally.proposal();
         let members = proposal
@@ -134,18 +134,15 @@ impl BootstrapDriver {
             restores: Some(plan.backup),
             index: plan.index,
         };
-        bucket
-            .claim(*old, &claim)
-            .await
-            .map_err(|error| error.to_string())?;
-        let manifest = bucket.manifest().await.map_err(|error| error.to_string())?;
+        bucket.claim(*old, &claim).await?;
+        let manifest = bucket.manifest().await?;
         if manifest.is_some_and(|manifest| manifest.admits(proposal.cluster)) {
             return Ok(());
         }
-        Err(format!(
+        Err(BucketError::store(format!(
             "{} records that other servers continue cluster {old}",
             bucket.location
-        ))
+        )))
     }
 
     /// Asks a member of the proposal for its machine.

@@ -154,7 +154,8 @@ impl BootstrapDriver {
         {
             // The other servers' questions must not wait for the store.
             drop(ledger_store);
-            if let Err(why) = Box::pin(self.claim(plan, tally)).await {
+            if let Err(error) = Box::pin(self.claim(plan, tally)).await {
+                let why = error.to_string();
                 return self.give_up(tally, &why).await.map(|()| Some(false));
             }
             return Box::pin(self.close(tally, true, None)).await;
