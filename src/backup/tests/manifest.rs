@@ -227,6 +227,89 @@ fn leader_remembers_the_last_manifest_that_shows_it_or_its_cluster_as_a_rival() 
     assert_eq!(leader.recorded_in, Some(6));
 }
 
+#[test]
+fn successor_keeps_the_history_and_begins_above_every_index() {
+    let last = backup(OWN, 50);
+    let before = Manifest {
+        phase: lost(),
+        backup: Some(last),
+        index: 50,
+        rivals: [OLD].into(),
+        moved_from: servers("c", &[1]),
+        inherited: vec![last.name],
+        stops: [1, 2, 3].map(stop).into(),
+        ..serving()
+    };
+    let index = 50 + INDEX_GAP;
+    let claim = SuccessorRecord {
+        successor: OTHER,
+        servers: servers("b", &[4, 5, 6]),
+        restores: Some(last.name),
+        index,
+    };
+    let after = Manifest {
+        cluster: OTHER,
+        phase: Phase::Proposed,
+        servers: claim.servers.clone(),
+        leader: None,
+        day: 0,
+        backup: Some(Backup::at(last.name, Position::at(index))),
+        index,
+        predecessors: vec![predecessor(OWN, true, Some(50))],
+        stops: Vec::new(),
+        complete_backup: Some(last.name),
+        ..before.clone()
+    };
+    assert_eq!(before.succeeded_by(claim), after);
+}
+
+#[test]
+fn only_a_serving_cluster_with_a_recorded_leader_is_led() {
+    assert!(serving().is_led_by(OWN));
+    assert!(!serving().is_led_by(OTHER));
+    assert!(!Manifest::new(OWN).is_led_by(OWN));
+    assert!(
+        !Manifest {
+            phase: lost(),
+            ..serving()
+        }
+        .is_led_by(OWN)
+    );
+}
+
+#[test]
+fn predecessor_becomes_a_rival_by_a_backup_after_its_replacement() {
+    for (index, is_rival) in [(49, false), (50, false), (51, true)] {
+        let mut manifest = serving();
+        manifest.predecessors = vec![predecessor(OLD, true, Some(50))];
+        manifest.note_backup_of_predecessor(Some(backup(OLD, index).name));
+        assert_eq!(manifest.rivals.contains(&OLD), is_rival, "{index}");
+    }
+}
+
+#[test]
+fn last_backup_lists_the_servers_that_the_leader_could_not() {
+    let mut manifest = Manifest::new(OLD);
+    manifest.servers = servers("old", &[1, 2]);
+    let stop = Stop {
+        server: RaftId::new(1),
+        term: 1,
+        index: 50,
+        voters: [RaftId::new(1)].into(),
+        backup: Some(Position::at(50)),
+    };
+    manifest.note_stop(OLD, &stop, &servers("old", &[1, 3]));
+    assert_eq!(manifest.servers, servers("old", &[1, 2, 3]));
+}
+
+#[test]
+fn overruled_cluster_counts_for_the_lineage_also_if_the_manifest_names_it() {
+    let later = OWN.successor(0);
+    let mut manifest = serving();
+    manifest.predecessors = vec![predecessor(later, true, None)];
+    assert_eq!(manifest.last_of_lineage(&[later].into()), Some(later));
+}
+
 /// The folder of a cluster whose last backup has this index, and which `claim` has replaced.
 fn replaced(cluster: ClusterId, index: u64, claim: Option<SuccessorRecord>) -> (ClusterId, Folder) {
     let folder = Folder {
@@ -268,4 +351,37 @@ fn import_falls_back_on_the_last_replaced_cluster_if_no_successor_has_data() {
     assert_eq!(history.recently_replaced(), [OLD, OWN]);
     assert_eq!(history.latest(), [OLD].into());
     assert_eq!(History::default().manifest(), None);
+}
+
+#[test]
+fn import_names_the_unreplaced_cluster_that_has_stored_last() {
+    let folder = |cluster, stored_ms| Folder {
+        newest: Some((backup(cluster, 50).name, stored_ms)),
+        ..Folder::default()
+    };
+    let claim = SuccessorRecord {
+        successor: OWN,
+        servers: Vec::new(),
+        restores: None,
+        index: 0,
+    };
+    let replaced = Folder {
+        replaced_ms: Some(1),
+        claim: Some(claim),
+        ..folder(OLD, 4)
+    };
+    let history = History(
+        [
+            (OLD, replaced),
+            (OWN, folder(OWN, 3)),
+            (OTHER, folder(OTHER, 2)),
+        ]
+        .into(),
+    );
+    let expected = Manifest {
+        rivals: [OTHER].into(),
+        predecessors: vec![predecessor(OLD, false, None)],
+        ..Manifest::new(OWN)
+    };
+    assert_eq!(history.manifest(), Some(expected));
 }

@@ -134,3 +134,21 @@ fn completeness_depends_on_the_stop_with_the_longest_log() {
     assert!(is_complete(at(1, 50), &with_last(Some(at(2, 50)))));
     assert!(!is_complete(at(2, 50), &[]));
 }
+
+#[test]
+fn backup_is_complete_if_a_majority_has_stopped_and_it_covers_their_logs() {
+    for (stopped, index, expected) in [(3, 50, true), (3, 51, true), (3, 49, false), (2, 50, false)]
+    {
+        let stops: Vec<_> = (1..=stopped).map(stop).collect();
+        assert_eq!(
+            is_complete(Position::at(index), &stops),
+            expected,
+            "{stopped} stopped, backup at {index}"
+        );
+    }
+    let of_five = |server| Stop {
+        voters: (1..=5).map(RaftId::new).collect(),
+        ..stop(server)
+    };
+    assert!(is_complete(Position::at(50), &[1, 2, 3].map(of_five)));
+}
