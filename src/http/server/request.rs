@@ -42,8 +42,8 @@ pub(crate) struct Params {
     /// The largest allowed `?wait`. Longer values are clamped to it, and jitter is added
     /// afterwards.
     max_wait: Duration,
-    /// If set, any server may answer a read, provided that it has heard from the leader within this
-    /// time. With `None`, reads go to the leader.
+    /// If set, any server may answer a read that names no consistency, provided that it has heard
+    /// from the leader within this time. It is set only for the catalog and health endpoints.
     discovery_max_stale: Option<Duration>,
 }
 
