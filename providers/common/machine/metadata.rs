@@ -247,7 +247,7 @@ impl<'a> Metadata<'a> {
 
     /// Fetches the JSON document at `path`, if it exists, with the present time. That time is the
     /// service's if it tells, because this machine's clock may be wrong.
-    #[cfg(any(feature = "aws", feature = "azure"))]
+    #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
     pub(crate) async fn dated<T: DeserializeOwned>(
         &self,
         path: &str,
