@@ -24,7 +24,7 @@ use crate::server::request::{ApiRequest, BodyLimit};
 /// larger events.
 const PAYLOAD_BYTES_MAX: usize = 512;
 
-/// Maximum compiled size of an event filter's regular expression, the same as for `?filter`.
+/// Maximum compiled size of an event filter's regular expression.
 const PATTERN_BYTES_MAX: usize = 32 * 1024;
 
 /// How far the time is shifted in an event's id, which is a UUID of version 7.
