@@ -6,7 +6,6 @@
 //! messages and timestamps.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::join::{self, Activity, SourceId};
@@ -107,10 +106,10 @@ impl SourceStatus {
             refused: self.last_join.refused.clone(),
             failed_ago: self.failure.and(self.failed_at).map(|at| at.elapsed()),
             next_in: self.next_at.filter(|_| doing == Doing::Waiting).map(until),
-            listing: self.listing.clone().map(|(listing, at)| Listing {
-                ago: at.elapsed(),
-                ..listing
-            }),
+            listing: self
+                .listing
+                .clone()
+                .map(|(found, at)| (found, at.elapsed())),
         };
         // Whomever the readable part lists, the rest is what a bootstrap waits for.
         let gap = self
@@ -135,7 +134,6 @@ impl SourceStatus {
             is_complete: listed.is_complete,
             gaps: listed.gaps.into_iter().take(GAPS_SHOWN).collect(),
             addresses: shown.map(ToString::to_string).collect(),
-            ago: Duration::ZERO,
         };
         if let Some(why) = listed.why_empty.filter(|_| listing.count == 0) {
             self.error = why;

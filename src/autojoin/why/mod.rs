@@ -142,23 +142,23 @@ pub struct Source {
     pub failed_ago: Option<Duration>,
     /// The time until the next attempt.
     pub next_in: Option<Duration>,
-    /// The result of the last successful lookup.
-    pub listing: Option<Listing>,
+    /// The result of the last successful lookup, and the time since then.
+    pub listing: Option<(Listing, Duration)>,
 }
 
 /// The addresses that a join source (a `retry_join` entry) returned in its last successful lookup.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub struct Listing {
     /// How many addresses the `retry_join` entry resolved to, including this agent's own address.
     pub count: usize,
     /// No part of the lookup failed.
+    #[serde(rename = "Complete")]
     pub is_complete: bool,
     /// The parts of the lookup that failed.
     pub gaps: Vec<Gap>,
     /// The first few addresses in the result.
     pub addresses: Vec<String>,
-    /// The time since the lookup.
-    pub ago: Duration,
 }
 
 /// A partial failure in looking up the addresses for a `retry_join` entry. For example, one page of

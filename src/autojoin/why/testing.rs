@@ -36,17 +36,19 @@ pub fn waiting() -> Report {
             }],
             failed_ago: Some(Duration::from_millis(1_500)),
             next_in: Some(Duration::from_millis(250)),
-            listing: Some(Listing {
-                count: 2,
-                is_complete: false,
-                gaps: vec![Gap {
-                    part: "page 2".to_owned(),
-                    kind: "timeout".to_owned(),
-                    error: "no answer within 10 s".to_owned(),
-                }],
-                addresses: vec!["192.0.2.1:8301".to_owned(), "192.0.2.2:8301".to_owned()],
-                ago: Duration::from_millis(2_500),
-            }),
+            listing: Some((
+                Listing {
+                    count: 2,
+                    is_complete: false,
+                    gaps: vec![Gap {
+                        part: "page 2".to_owned(),
+                        kind: "timeout".to_owned(),
+                        error: "no answer within 10 s".to_owned(),
+                    }],
+                    addresses: vec!["192.0.2.1:8301".to_owned(), "192.0.2.2:8301".to_owned()],
+                },
+                Duration::from_millis(2_500),
+            )),
         }],
         founding: Some(BootstrapProgress {
             expect: Some(3),

@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use quorate_autojoin::why::{
-    BootstrapProgress, Finding, Gap, Listing, Problem, Refused, Report, ServerWord, Source,
+    BootstrapProgress, Finding, Listing, Problem, Refused, Report, ServerWord, Source,
 };
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::{ListedWarning, WarningCode};
@@ -140,17 +140,8 @@ pub struct SourceJson {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct FoundJson {
-    /// The number of addresses found for the `retry_join` entry. This agent's own address counts
-    /// too.
-    pub count: usize,
-    /// Whether every part of the address lookup succeeded. For example, this is false if one of
-    /// several cloud regions could not be queried.
-    pub complete: bool,
-    /// The failed parts of the lookup, such as cloud regions that could not be queried. At most 8
-    /// are listed.
-    pub gaps: Vec<Gap>,
-    /// The addresses, at most 50.
-    pub addresses: Vec<String>,
+    #[serde(flatten)]
+    pub listing: Listing,
     /// Seconds since the lookup.
     pub seconds_ago: f64,
 }
@@ -347,19 +338,10 @@ impl From<Source> for SourceJson {
             refused: source.refused.into_iter().map(RefusedJson::from).collect(),
             failed_seconds_ago: source.failed_ago.map(|ago| rounded(ago.as_secs_f64())),
             next_attempt_seconds: source.next_in.map(|next| rounded(next.as_secs_f64())),
-            found: source.listing.map(FoundJson::from),
-        }
-    }
-}
-
-impl From<Listing> for FoundJson {
-    fn from(listing: Listing) -> Self {
-        Self {
-            count: listing.count,
-            complete: listing.is_complete,
-            gaps: listing.gaps,
-            addresses: listing.addresses,
-            seconds_ago: rounded(listing.ago.as_secs_f64()),
+            found: source.listing.map(|(listing, ago)| FoundJson {
+                listing,
+                seconds_ago: rounded(ago.as_secs_f64()),
+            }),
         }
     }
 }

@@ -115,7 +115,7 @@ fn unusual_port(facts: &Facts) -> Option<String> {
         .sources
         .iter()
         .filter_map(|source| source.listing.as_ref());
-    let addresses = listings.flat_map(|listing| &listing.addresses);
+    let addresses = listings.flat_map(|(listing, _)| &listing.addresses);
     let mut ports = addresses.filter_map(|text| Some(text.parse::<SocketAddr>().ok()?.port()));
     let port = ports.next().filter(|port| *port != 8301)?;
     let name = &facts.name;
