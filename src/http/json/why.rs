@@ -271,22 +271,6 @@ impl WhyJson {
         }
     }
 
-    /// Removes the names of tokens, nodes and keys, for a caller that may not read them all.
-    pub(crate) fn hide_callers(&mut self) {
-        const LINE: &str = ListedWarning::CALLERS_HIDDEN;
-        let code = WarningCode::StateFilledBy.as_str();
-        for warning in &mut self.warnings {
-            if warning.code == code {
-                LINE.clone_into(&mut warning.line);
-            }
-        }
-        for finding in &mut self.findings {
-            if finding.code == code {
-                LINE.clone_into(&mut finding.line);
-            }
-        }
-    }
-
     /// Hashes this readiness report. A client passes the hash back as `?hash` to wait for the
     /// report to change. Elapsed times and countdowns are not hashed, because they change
     /// constantly.

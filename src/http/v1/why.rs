@@ -4,6 +4,7 @@
 
 use quorate_api::warnings::LIVE_WITHIN;
 use quorate_base::acl::{Level, Resource};
+use quorate_base::types::{ListedWarning, WarningCode};
 use tokio::time::{Instant, timeout};
 
 use crate::json::why::{ServerWhyJson, WhyJson};
@@ -18,11 +19,17 @@ pub(crate) async fn own(context: Context, request: ApiRequest) -> HandlerResult 
     loop {
         let shows_details = context.shows_details().await;
         let changed = context.node.why_changed();
-        let mut shape = WhyJson::new(context.node.why());
+        let mut report = context.node.why();
+        // This warning names tokens, nodes and keys, which the caller may not all read.
+        if let Some(warning) = report.warnings.get_mut(&WarningCode::StateFilledBy)
+            && shows_details
+            && !context.shows_callers().await
+        {
+            ListedWarning::CALLERS_HIDDEN.clone_into(&mut warning.line);
+        }
+        let mut shape = WhyJson::new(report);
         if !shows_details {
             shape.redact();
-        } else if !context.shows_callers().await {
-            shape.hide_callers();
         }
         let hash = shape.content_hash();
         let left = until.saturating_duration_since(Instant::now());
