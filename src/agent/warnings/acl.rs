@@ -8,7 +8,7 @@ use quorate_api::warnings::TICK;
 use quorate_api::{AccessControl as _, ErrorKind, NodeError, Resolution};
 use quorate_base::acl::{ApiCaller, Level, Resource, Rule, Secret, TokenSetting};
 use quorate_base::host::sleep_to_tick;
-use quorate_base::types::{Reason, Warning, WarningCode, join_with, short_list};
+use quorate_base::types::{Reason, Warning, WarningCode, join_with};
 
 use crate::components::Components;
 
@@ -110,16 +110,14 @@ pub(crate) async fn watch_tokens(components: Arc<Components>) {
             components.services.look_again();
         }
         in_use.retain(|(_, token)| unknown.contains(token));
-        let warning = (!in_use.is_empty()).then(|| {
-            let names = short_list(in_use.iter().map(|(name, _)| name));
-            Warning::new(
-                format!("the servers do not know {names}"),
-                "The token is mistyped, has expired or was deleted. Register a service or check again with a \
-                 valid token, or its next change cannot reach the catalog. Replace or remove a default \
-                 token in the settings, and reload the agent (`systemctl reload quorate`). With a token \
-                 that has agent:write, `quorate acl set-agent-token default` also replaces it.",
-            )
-        });
+        let warning = Warning::naming(
+            "the servers do not know",
+            in_use.iter().map(|(name, _)| name),
+            "The token is mistyped, has expired or was deleted. Register a service or check again with a \
+             valid token, or its next change cannot reach the catalog. Replace or remove a default \
+             token in the settings, and reload the agent (`systemctl reload quorate`). With a token \
+             that has agent:write, `quorate acl set-agent-token default` also replaces it.",
+        );
         why.warnings.set(WarningCode::AclTokenUnknown, warning);
         unknown = in_use.into_iter().map(|(_, token)| token).collect();
     }

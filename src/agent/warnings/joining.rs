@@ -59,13 +59,8 @@ pub(super) fn strangers(components: &Components) -> Option<Warning> {
             causes.remove(&member.info.gossip_addr.ip());
         }
     }
-    let machines = short_list(causes.iter().map(|(ip, cause)| format!("{ip} ({cause})")));
-    (!causes.is_empty()).then(|| {
-        Warning::new(
-            format!("machines try to join, but cannot: {machines}"),
-            ADVICE,
-        )
-    })
+    let machines = causes.iter().map(|(ip, cause)| format!("{ip} ({cause})"));
+    Warning::naming("machines try to join, but cannot:", machines, ADVICE)
 }
 
 /// Names the agents that gossip refuses, because a member has their name or node id.
@@ -74,17 +69,15 @@ pub(super) fn duplicates(components: &Components) -> Option<Warning> {
     let counts_for = WarningCode::MachinesCannotJoin.clear_after();
     let warning = |kind, what: &str, remedy: &str| {
         let agents = kept_out(&components.gossip, kind, counts_for);
-        let agents = short_list(agents.iter().map(|agent| format!("{agent} by its {what}")));
-        (!agents.is_empty()).then(|| {
-            Warning::new(
-                format!("a running member keeps these agents out: {agents}"),
-                format!(
-                    "`quorate members` shows the machine that is in. Stop the wrong one. If both \
-                     should run, {remedy}. If its disk is a copy, also {}.",
-                    Reset::ELSEWHERE
-                ),
-            )
-        })
+        Warning::naming(
+            "a running member keeps these agents out:",
+            agents.iter().map(|agent| format!("{agent} by its {what}")),
+            format!(
+                "`quorate members` shows the machine that is in. Stop the wrong one. If both \
+                 should run, {remedy}. If its disk is a copy, also {}.",
+                Reset::ELSEWHERE
+            ),
+        )
     };
     let own_name = "give one its own `node_name`";
     let own_id = "remove `node_id` from the settings of one, and see that their names differ";

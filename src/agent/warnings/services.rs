@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use quorate_api::warnings::PROBE_INTERVAL;
 use quorate_base::host::{every, listening_sockets, run_blocking};
-use quorate_base::types::{Service, Warning, WarningCode, short_list};
+use quorate_base::types::{Service, Warning, WarningCode};
 
 use crate::components::Components;
 
@@ -25,12 +25,6 @@ pub(super) async fn watch(components: &Components) {
     }
 }
 
-/// A note about `ids`, unless there are none.
-fn note(what: &str, ids: impl IntoIterator<Item = String>, advice: &str) -> Option<Warning> {
-    let ids = short_list(ids);
-    (!ids.is_empty()).then(|| Warning::new(format!("{what}: {ids}"), advice))
-}
-
 fn on_loopback(components: &Components) -> Option<Warning> {
     let gossip = &components.gossip;
     if gossip.own().gossip_addr.ip().is_loopback() || gossip.roster().alive() < 2 {
@@ -43,8 +37,8 @@ fn on_loopback(components: &Components) -> Option<Warning> {
             .parse()
             .is_ok_and(|ip: IpAddr| ip.is_loopback())
     });
-    note(
-        "other machines are given a loopback address for these services",
+    Warning::naming(
+        "other machines are given a loopback address for these services:",
         services.into_keys(),
         "If other machines should use them, let them listen at the node's address, and remove \
          `address` from their definitions.",
@@ -55,32 +49,32 @@ fn with_dots(components: &Components) -> Option<Warning> {
     components.config.dns.port?;
     let mut services = components.services.services();
     services.retain(|_, service| service.name.contains('.'));
-    note(
-        "DNS cannot find these services, because their names have a dot",
+    Warning::naming(
+        "DNS cannot find these services, because their names have a dot:",
         services.into_keys(),
         "If they should resolve, replace the dots with hyphens. DNS takes the part before a dot for a tag.",
     )
 }
 
 fn removed(components: &Components) -> Option<Warning> {
-    note(
-        "these services of the configuration files were deregistered",
+    Warning::naming(
+        "these services of the configuration files were deregistered:",
         components.services.removed_since_loaded(),
         "A reload registers them again.",
     )
 }
 
 fn removed_as_critical(components: &Components) -> Option<Warning> {
-    note(
-        "deregister_critical_service_after has removed these services",
+    Warning::naming(
+        "deregister_critical_service_after has removed these services:",
         components.services.removed_as_critical(),
         "If they still run, correct their checks, and register them again.",
     )
 }
 
 fn flapping(components: &Components) -> Option<Warning> {
-    note(
-        "these checks keep failing and recovering",
+    Warning::naming(
+        "these checks keep failing and recovering:",
         components.services.flapping(),
         "Each failure takes a service out of DNS. If the service is healthy, raise the check's \
          `timeout`, or its `ttl` to twice the time between two updates.",
@@ -105,8 +99,8 @@ async fn not_listening(components: &Components) -> Option<Warning> {
         let (id, port) = (&service.id, service.port);
         format!("{id} (port {port}, checked at {checked})")
     });
-    note(
-        "these services pass a check, but nothing on this machine listens at their address and port",
+    Warning::naming(
+        "these services pass a check, but nothing on this machine listens at their address and port:",
         ids,
         "Unless NAT leads there, correct their `address`, `port` or check, or let them listen on \
          more than loopback.",

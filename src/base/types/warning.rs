@@ -1,6 +1,6 @@
 //! Warnings: trouble that an agent knows of, whether or not it is ready.
 
-use super::WarningCode;
+use super::{WarningCode, short_list};
 
 /// What was observed, and what to do about it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +16,16 @@ impl Warning {
     pub fn new(line: impl Into<String>, advice: impl Into<String>) -> Self {
         let (line, advice) = (line.into(), advice.into());
         Self { line, advice }
+    }
+
+    /// A warning whose line is `what`, followed by the first few `names`; `None` if there are none.
+    pub fn naming(
+        what: &str,
+        names: impl IntoIterator<Item = impl ToString>,
+        advice: impl Into<String>,
+    ) -> Option<Self> {
+        let names = short_list(names);
+        (!names.is_empty()).then(|| Self::new(format!("{what} {names}"), advice))
     }
 
     /// One warning for all findings that share a code.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use quorate_api::warnings::{PROBE_INTERVAL, TICK};
 use quorate_base::host::every;
-use quorate_base::types::{Member, MemberStatus, NodeId, Warning, WarningCode, short_list};
+use quorate_base::types::{Member, MemberStatus, NodeId, Warning, WarningCode};
 use quorate_gossip::Roster;
 use tokio::time::{Instant, timeout};
 
@@ -89,7 +89,13 @@ pub(super) async fn run(components: &Components) {
         let names = unreachable
             .filter_map(|(id, _)| members.get(*id))
             .map(|member| format!("{} at {}", member.info.name, member.info.gossip_addr));
-        warnings.set(WarningCode::MemberUnreachable, warning(&short_list(names)));
+        let warning = Warning::naming(
+            "this server cannot connect to the advertised address of",
+            names,
+            "Correct `advertise_addr` of the named agents, or allow incoming TCP and UDP to these \
+             addresses in every firewall on the way.",
+        );
+        warnings.set(WarningCode::MemberUnreachable, warning);
     }
 }
 
@@ -109,14 +115,4 @@ fn add_new(open: &mut BTreeMap<NodeId, Attempts>, before: &Roster, now: &Roster)
 
 fn is_alive(member: &Member) -> bool {
     member.status == MemberStatus::Alive
-}
-
-fn warning(names: &str) -> Option<Warning> {
-    (!names.is_empty()).then(|| {
-        Warning::new(
-            format!("this server cannot connect to the advertised address of {names}"),
-            "Correct `advertise_addr` of the named agents, or allow incoming TCP and UDP to these \
-             addresses in every firewall on the way.",
-        )
-    })
 }

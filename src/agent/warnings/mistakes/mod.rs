@@ -273,36 +273,28 @@ pub(super) fn other_secret_file(components: &Components) -> Option<Warning> {
         .filter_map(|secret| Some(&acls.by_secret(secret.expose())?.id))
         .collect();
     let accessors = acls.tokens_of_secret_files().map(|token| &token.id);
-    let others = short_list(accessors.filter(|accessor| !known.contains(accessor)));
-    (!others.is_empty()).then(|| {
-        Warning::new(
-            format!(
-                "this cluster's data was used with an unrelated secret file, whose management token \
-                 still works; its accessor id is {others}"
-            ),
-            "If the file was replaced by mistake, put the earlier one back on all servers, and restart \
-             them. Clients that enrolled under the other file cannot reach the servers, and its backups \
-             need that file. If the present file is the right one, run `quorate acl token delete \
-             -accessor-id=ID`, and enrol such clients again. All other tokens and the gossip key stay \
-             valid when a file is replaced; `quorate keyring` changes that key.",
-        )
-    })
+    Warning::naming(
+        "this cluster's data was used with an unrelated secret file, whose management token \
+         still works; its accessor id is",
+        accessors.filter(|accessor| !known.contains(accessor)),
+        "If the file was replaced by mistake, put the earlier one back on all servers, and restart \
+         them. Clients that enrolled under the other file cannot reach the servers, and its backups \
+         need that file. If the present file is the right one, run `quorate acl token delete \
+         -accessor-id=ID`, and enrol such clients again. All other tokens and the gossip key stay \
+         valid when a file is replaced; `quorate keyring` changes that key.",
+    )
 }
 
 /// The advice is for a planned change of the CA, so it does not fit an unrelated secret file.
 pub(super) fn lacking_ca(components: &Components) -> Option<Warning> {
-    let names = issuer(components)?.nodes_lacking();
-    (!names.is_empty() && other_secret_file(components).is_none()).then(|| {
-        Warning::new(
-            format!(
-                "enrolled nodes lack a CA that this server trusts: {}",
-                short_list(names)
-            ),
-            "The rotation waits for these nodes. They get the CA once the leader has it; if they \
-             do not, `quorate info -why` on them says why. `quorate secure-join status` also \
-             shows the nodes that do not run.",
-        )
-    })
+    let warning = Warning::naming(
+        "enrolled nodes lack a CA that this server trusts:",
+        issuer(components)?.nodes_lacking(),
+        "The rotation waits for these nodes. They get the CA once the leader has it; if they \
+         do not, `quorate info -why` on them says why. `quorate secure-join status` also \
+         shows the nodes that do not run.",
+    );
+    warning.filter(|_| other_secret_file(components).is_none())
 }
 
 pub(super) fn expiring(components: &Components) -> Option<Warning> {
