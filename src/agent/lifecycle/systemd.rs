@@ -213,7 +213,7 @@ fn one_line(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_autojoin::why::Readiness;
+    use quorate_autojoin::why::{Diagnosis, Readiness};
     use quorate_base::types::Reason;
 
     use super::*;
@@ -242,6 +242,13 @@ mod tests {
         all
     }
 
+    fn diagnosis(readiness: Readiness) -> Diagnosis {
+        Diagnosis {
+            readiness,
+            findings: Vec::new(),
+        }
+    }
+
     fn why() -> Why {
         let (_statuses, seen) = tokio::sync::watch::channel(Vec::new());
         Why::new(seen, 0)
@@ -256,7 +263,7 @@ mod tests {
         assert_eq!(received(&at), ["READY=1"]);
         let telling = async {
             for reason in [Reason::NoLeader, Reason::Ready, Reason::QuorumLost] {
-                why.publish(Readiness::plain(reason), false, 0);
+                why.publish(diagnosis(Readiness::plain(reason)), false, 0);
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
@@ -306,7 +313,7 @@ mod tests {
         manager.reloading();
         manager.reloaded();
         let updating = async {
-            why.publish(Readiness::plain(Reason::NoLeader), false, 0);
+            why.publish(diagnosis(Readiness::plain(Reason::NoLeader)), false, 0);
             tokio::time::sleep(RESEND_DELAY * 3).await;
             let noise = received(&at);
             assert!(noise.iter().all(|message| message == "STATUS=noise"));
@@ -333,7 +340,7 @@ mod tests {
         let turning = async {
             let mut while_turning = 0;
             for _ in 0..20 {
-                why.publish(Readiness::plain(Reason::NoLeader), false, 0);
+                why.publish(diagnosis(Readiness::plain(Reason::NoLeader)), false, 0);
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 while_turning += fed(&at);
             }

@@ -5,12 +5,11 @@
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_api::warnings::{LIVE_WITHIN, Warnings, is_settling, log_readiness};
-use quorate_autojoin::why::{Finding, Readiness, Report, Source};
+use quorate_autojoin::why::{Diagnosis, Finding, Problem, Readiness, Report, Source};
 use quorate_base::host::lock;
 use quorate_base::types::Reason;
 use tokio::sync::watch;
@@ -26,14 +25,14 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 /// The published readiness status, and the time at which its reason code last changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Published {
-    readiness: Readiness,
+    diagnosis: Diagnosis,
     since: Instant,
     since_ms: u64,
     is_formed: bool,
 }
 
-/// The last readiness status that was logged, and when.
-type Logged = (Readiness, Instant);
+/// The last readiness status that was logged, whether it was still settling, and when.
+type Logged = (Readiness, bool, Instant);
 
 /// A handle to the agent's readiness status: whether it is ready, and if not, why. Clones share the
 /// status.
@@ -49,21 +48,26 @@ pub(crate) struct Why {
     pub(crate) removed: watch::Sender<Option<Readiness>>,
     pub(crate) warnings: Warnings,
     pub(crate) left: Departures,
-    /// The checks that have not passed.
-    pub(crate) findings: watch::Sender<Vec<Finding>>,
     /// What other servers have just reported about themselves, by name.
     pub(crate) reported: watch::Sender<BTreeMap<String, Readiness>>,
     /// `None` if no readiness status has been logged yet.
     logged: Arc<Mutex<Option<Logged>>>,
-    /// Whether the current reason has yet to be logged as a warning, with its advice.
-    was_settling: Arc<AtomicBool>,
 }
 
 impl Why {
     /// Creates the readiness status, initially `Starting`. `now_ms` is the current wall-clock time.
     pub(crate) fn new(source_statuses: watch::Receiver<Vec<SourceStatus>>, now_ms: u64) -> Self {
+        let readiness = Readiness::plain(Reason::Starting);
+        let findings = vec![Finding {
+            check: "running",
+            is_unknown: true,
+            problem: Problem::new(readiness.clone()),
+        }];
         let shown = watch::Sender::new(Published {
-            readiness: Readiness::plain(Reason::Starting),
+            diagnosis: Diagnosis {
+                readiness,
+                findings,
+            },
             since: Instant::now(),
             since_ms: now_ms,
             is_formed: false,
@@ -76,10 +80,8 @@ impl Why {
             removed: watch::Sender::default(),
             warnings: Warnings::default(),
             left: Departures::default(),
-            findings: watch::Sender::default(),
             reported: watch::Sender::default(),
             logged: Arc::default(),
-            was_settling: Arc::default(),
         }
     }
 
@@ -97,7 +99,7 @@ impl Why {
     pub(crate) async fn remove(&self, readiness: Readiness) {
         self.removed.send_replace(Some(readiness));
         let mut shown = self.watch();
-        let published = shown.wait_for(|shown| shown.readiness.reason == Reason::Removed);
+        let published = shown.wait_for(|shown| shown.diagnosis.readiness.reason == Reason::Removed);
         let _published_or_hung = timeout(LIVE_WITHIN, published).await;
     }
 
@@ -122,8 +124,8 @@ impl Why {
             is_formed: shown.is_formed,
             is_live: self.is_live(),
             sources: self.sources(),
-            readiness: shown.readiness,
-            findings: self.findings(),
+            readiness: shown.diagnosis.readiness,
+            findings: shown.diagnosis.findings,
             warnings: self.warnings.now(),
             founding: None,
             node: String::new(),
@@ -143,11 +145,9 @@ impl Why {
         let (mut shown, mut source_statuses) = (self.watch(), self.source_statuses.clone());
         source_statuses.mark_unchanged();
         let mut warnings = self.warnings.watch();
-        let mut findings = self.findings.subscribe();
         async move {
             tokio::select! {
                 Ok(()) = warnings.changed() => {}
-                Ok(()) = findings.changed() => {}
                 Ok(()) = shown.changed() => {}
                 Ok(()) = source_statuses.changed() => {}
                 else => std::future::pending().await,
@@ -155,13 +155,14 @@ impl Why {
         }
     }
 
-    pub(crate) fn findings(&self) -> Vec<Finding> {
-        self.findings.borrow().clone()
+    /// The first check that has not passed.
+    pub(crate) fn first_finding(&self) -> Option<Finding> {
+        self.shown.borrow().diagnosis.findings.first().cloned()
     }
 
     /// The current reason code and its explanation.
     pub(crate) fn readiness(&self) -> Readiness {
-        self.shown.borrow().readiness.clone()
+        self.shown.borrow().diagnosis.readiness.clone()
     }
 
     /// Whether the readiness loop has run recently.
@@ -169,48 +170,49 @@ impl Why {
         self.heartbeat.borrow().elapsed() < LIVE_WITHIN
     }
 
-    /// Subscribes to changes of the code, the message, and whether there is a cluster.
+    /// Subscribes to changes of the code, the message, the findings, and whether there is a cluster.
     pub(crate) fn watch(&self) -> watch::Receiver<Published> {
         self.shown.subscribe()
     }
 
     /// Only the readiness loop calls this.
-    pub(crate) fn publish(&self, readiness: Readiness, is_formed: bool, now_ms: u64) {
+    pub(crate) fn publish(&self, diagnosis: Diagnosis, is_formed: bool, now_ms: u64) {
+        let reason = diagnosis.readiness.reason;
         self.heartbeat.send_replace(Instant::now());
         let held = match &*self.shown.borrow() {
-            shown if shown.readiness.reason == readiness.reason => shown.since.elapsed(),
+            shown if shown.diagnosis.readiness.reason == reason => shown.since.elapsed(),
             _ => Duration::ZERO,
         };
-        let is_settling = is_settling(readiness.reason, held);
-        let was_settling = self.was_settling.swap(is_settling, Ordering::Relaxed);
-        if self.should_log(&readiness) || (was_settling && !is_settling) {
-            log_readiness(&readiness, &self.findings.borrow(), is_settling);
+        let is_settling = is_settling(reason, held);
+        if self.should_log(&diagnosis.readiness, is_settling) {
+            log_readiness(&diagnosis.readiness, &diagnosis.findings, is_settling);
         }
         self.shown.send_if_modified(|shown| {
-            if shown.readiness == readiness && shown.is_formed == is_formed {
+            if shown.diagnosis == diagnosis && shown.is_formed == is_formed {
                 return false;
             }
-            if shown.readiness.reason != readiness.reason {
+            if shown.diagnosis.readiness.reason != reason {
                 shown.since = Instant::now();
                 shown.since_ms = now_ms;
             }
-            shown.readiness = readiness;
+            shown.diagnosis = diagnosis;
             shown.is_formed = is_formed;
             true
         });
     }
 
     /// Returns whether the readiness status `readiness` should be logged now, and if so, marks it as
-    /// logged. A changed reason code is always logged. Changes to the message alone are rate
-    /// limited.
-    fn should_log(&self, readiness: &Readiness) -> bool {
+    /// logged. A changed reason code is always logged, and so is one that has lasted too long to be
+    /// settling, because it is now a warning with advice. Changes to the message alone are rate limited.
+    fn should_log(&self, readiness: &Readiness, is_settling: bool) -> bool {
         let mut logged = lock(&self.logged);
-        let is_due = logged.as_ref().is_none_or(|(last, at)| {
+        let is_due = logged.as_ref().is_none_or(|(last, was_settling, at)| {
             let is_late = at.elapsed() >= LOG_EVERY;
-            last.reason != readiness.reason || (last.line != readiness.line && is_late)
+            let is_new = last.reason != readiness.reason || *was_settling != is_settling;
+            is_new || (last.line != readiness.line && is_late)
         });
         if is_due {
-            *logged = Some((readiness.clone(), Instant::now()));
+            *logged = Some((readiness.clone(), is_settling, Instant::now()));
         }
         is_due
     }

@@ -14,6 +14,13 @@ fn readiness_of(reason: Reason, line: &str) -> Readiness {
     }
 }
 
+fn diagnosis(readiness: Readiness) -> Diagnosis {
+    Diagnosis {
+        readiness,
+        findings: Vec::new(),
+    }
+}
+
 async fn pass(time: Duration) {
     tokio::time::advance(time).await;
 }
@@ -52,7 +59,7 @@ async fn reason_time_resets_only_on_new_code() {
         ),
     ] {
         pass(second).await;
-        why.publish(readiness_of(reason, line), is_formed, at_ms);
+        why.publish(diagnosis(readiness_of(reason, line)), is_formed, at_ms);
         let report = why.report();
         assert_eq!(report.readiness, readiness_of(reason, line));
         assert_eq!(report.is_formed, is_formed);
@@ -74,7 +81,7 @@ async fn subscribers_wake_on_code_line_or_cluster_change() {
     let why = why();
     let hears = |reason, line, is_formed| {
         let changes = why.watch();
-        why.publish(readiness_of(reason, line), is_formed, 0);
+        why.publish(diagnosis(readiness_of(reason, line)), is_formed, 0);
         changes.has_changed().unwrap()
     };
     assert!(hears(Reason::NoLeader, "a", false));
@@ -89,7 +96,7 @@ async fn liveness_ends_five_seconds_after_last_tick() {
     let why = why();
     for _ in 0..10 {
         pass(Duration::from_secs(4)).await;
-        why.publish(Readiness::plain(Reason::NoLeader), false, 0);
+        why.publish(diagnosis(Readiness::plain(Reason::NoLeader)), false, 0);
         assert!(why.report().is_live);
     }
     pass(Duration::from_millis(4_999)).await;
@@ -101,7 +108,7 @@ async fn liveness_ends_five_seconds_after_last_tick() {
 #[tokio::test(start_paused = true)]
 async fn new_code_is_logged_at_once_and_new_line_is_throttled() {
     let why = why();
-    let should_log = |reason, line| why.should_log(&readiness_of(reason, line));
+    let should_log = |reason, line| why.should_log(&readiness_of(reason, line), false);
     assert!(should_log(Reason::NoLeader, "a"));
     assert!(!should_log(Reason::NoLeader, "a"), "nothing new");
     assert!(!should_log(Reason::NoLeader, "b"), "new words so soon");
@@ -116,4 +123,18 @@ async fn new_code_is_logged_at_once_and_new_line_is_throttled() {
     pass(LOG_EVERY * 10).await;
     assert!(!should_log(Reason::Ready, "d"));
     assert!(should_log(Reason::NoLeader, "b"), "a code that comes again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn reason_is_logged_again_once_it_is_no_longer_settling() {
+    let (why, readiness) = (why(), Readiness::plain(Reason::NoLeader));
+    let logged = [true, true, false, false].map(|settling| why.should_log(&readiness, settling));
+    assert_eq!(logged, [true, false, true, false]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn starting_agent_has_its_reason_as_a_finding() {
+    let report = why().report();
+    assert_eq!(report.findings[0].problem.readiness, report.readiness);
+    assert!(report.findings[0].is_unknown);
 }

@@ -22,7 +22,6 @@ use tokio::time::sleep;
 
 use crate::components::Components;
 use crate::server::bootstrap::BootstrapDriver;
-use crate::tasks::publish;
 use facts::Gatherer;
 pub(crate) use peers::of_servers;
 
@@ -56,13 +55,11 @@ pub(crate) async fn run(components: Arc<Components>) {
         let diagnosis = diagnose(&facts);
         let stall = facts.stall_warning();
         warnings.set(WarningCode::ReplicationStalled, stall);
-        publish(&components.why.findings, diagnosis.findings);
-        let readiness = diagnosis.readiness;
-        let is_ready = readiness.reason == Reason::Ready;
+        let is_ready = diagnosis.readiness.reason == Reason::Ready;
         arrival.take_if(|_| is_ready);
         components
             .why
-            .publish(readiness, facts.cluster.is_some(), components.host.now_ms());
+            .publish(diagnosis, facts.cluster.is_some(), components.host.now_ms());
         tokio::select! {
             Some(()) = events.next() => {}
             _ = tick.tick(), if is_ready => {}

@@ -22,7 +22,7 @@ pub use facts::{Awaited, Facts, LookupNotes, ProbedServer, Stall};
 pub use finding::{Finding, Problem};
 pub use loopback::{loopback_warning, unbound_warning};
 pub use report::Report;
-pub use table::diagnose;
+pub use table::{Diagnosis, diagnose};
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

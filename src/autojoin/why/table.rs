@@ -106,7 +106,7 @@ impl Scope {
 }
 
 /// The result of all checks.
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnosis {
     /// The reason: that of the first finding, or `ready` if there is none.
     pub readiness: Readiness,

@@ -46,6 +46,7 @@ async fn reload_prints_success_or_error() {
 #[tokio::test]
 async fn ready_exits_with_0_and_unreachable_with_1() {
     let served = serve_fake().await;
+    served.node.report.lock().unwrap().findings.clear();
     served.node.report.lock().unwrap().readiness = Readiness::plain(Reason::Ready);
     let ran = run(&served, &["info", "-why"]).await;
     assert_eq!(ran.code, 0);

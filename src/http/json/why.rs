@@ -183,18 +183,8 @@ pub(crate) struct ServerWhyJson {
 }
 
 impl WhyJson {
-    pub(crate) fn new(mut report: Report) -> Self {
+    pub(crate) fn new(report: Report) -> Self {
         let (reason, ready) = (report.readiness.reason, report.is_ready());
-        // The findings are published apart from the reason, and only once the checks have run.
-        let first = report.findings.first();
-        if first.is_none_or(|first| first.problem.readiness.reason != reason) {
-            let running = (!ready).then(|| Finding {
-                check: "running",
-                is_unknown: true,
-                problem: Problem::new(report.readiness.clone()),
-            });
-            report.findings = running.into_iter().collect();
-        }
         let cause = report.cause();
         let first = report.findings.first().map(|first| &first.problem);
         let advice = first.map_or_else(|| reason.advice().to_owned(), Problem::advice);

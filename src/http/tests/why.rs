@@ -97,6 +97,7 @@ async fn why_blocks_on_hash_until_change_or_timeout() {
     served.node.waits.notified().await;
     let change = async {
         served.node.waits.notified().await;
+        served.node.report.lock().unwrap().findings.clear();
         served.node.report.lock().unwrap().readiness = Readiness::plain(Reason::Ready);
         served.node.reports.send_replace(());
     };

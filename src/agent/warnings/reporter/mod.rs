@@ -97,7 +97,7 @@ fn listed(why: &Why, is_stuck: bool) -> Vec<ListedWarning> {
     let mut all = Vec::new();
     if is_stuck
         && why.readiness().reason != Reason::Leaving
-        && let Some(finding) = why.findings().first()
+        && let Some(finding) = why.first_finding()
     {
         let problem = &finding.problem;
         let reason = problem.readiness.reason.code();
