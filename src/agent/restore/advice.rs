@@ -303,7 +303,7 @@ pub(super) fn unusable(error: &BucketError) -> Warning {
     let older = "To restore an older backup, choose one with `quorate snapshot list`, and run `quorate \
         operator raft recover -from=URL` here.";
     let advice = match error {
-        BucketError::Store(_) => {
+        BucketError::Store { .. } => {
             let general = "Repair the store or this server's rights there; it keeps trying.";
             error.remedy().unwrap_or(general).into()
         }

@@ -177,7 +177,7 @@ impl<'a> UninitialisedServer<'a> {
         let known = self.verdict.take();
         let known = known.filter(|(name, _, at)| *name == backup && at.elapsed() < VERDICT_TTL);
         let (verdict, at) = match known {
-            Some((_, Err(BucketError::Store(_)), _)) | None => (
+            Some((_, Err(BucketError::Store { .. }), _)) | None => (
                 bucket.verify(backup, &self.stores.keys()).await,
                 Instant::now(),
             ),

@@ -164,7 +164,7 @@ impl Stopped<'_> {
         };
         loop {
             match attempt().await {
-                Err(BucketError::Store(error))
+                Err(error @ BucketError::Store { .. })
                     if Instant::now() + RETRY_PAUSE * 4 < self.deadline =>
                 {
                     warn!(target: "agent.backup", %error, "cannot take a last backup, will retry");

@@ -21,7 +21,7 @@ use quorate_providers::{Io, Query, ResolveError};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::error::{Action, StoreError, refuses_credentials};
+use super::error::{Action, refuses_credentials};
 use super::transport::Transport;
 use super::{Bucket, BucketError, RECORD_TIMEOUT, silence};
 use crate::{Location, Service};
@@ -85,7 +85,7 @@ impl Bucket {
 
 async fn opened(
     location: &Location,
-    connecting: impl Future<Output = Result<Bucket, StoreError>>,
+    connecting: impl Future<Output = Result<Bucket, BucketError>>,
 ) -> Result<Bucket, BucketError> {
     let opened = timeout(RECORD_TIMEOUT, connecting).await;
     let opened = opened.unwrap_or_else(|_| Err(silence(RECORD_TIMEOUT)));
@@ -110,7 +110,7 @@ const fn provider_of(service: Service) -> Option<&'static str> {
     }
 }
 
-async fn connect(location: &Location, io: &Io, queries: &[Query]) -> Result<Bucket, StoreError> {
+async fn connect(location: &Location, io: &Io, queries: &[Query]) -> Result<Bucket, BucketError> {
     let bucket = |store, root| Bucket {
         store,
         root,
@@ -130,19 +130,21 @@ async fn connect(location: &Location, io: &Io, queries: &[Query]) -> Result<Buck
         Service::Google => google(location, http, access)?,
         _ => s3(location, http, access).await?,
     };
-    let root = Path::parse(location.path.join("/")).map_err(|error| error.to_string())?;
+    let root = Path::parse(location.path.join("/"));
+    let root = root.map_err(|error| BucketError::store(error.to_string()))?;
     Ok(bucket(store, root))
 }
 
 /// The folder has to exist, because a missing one may be a disk that is not mounted.
-async fn folder(location: &Location) -> Result<Store, StoreError> {
+async fn folder(location: &Location) -> Result<Store, BucketError> {
     let place = location.clone();
     let opening = run_blocking(move || {
         let path = place.folder();
-        std::fs::read_dir(&path).map_err(|error| StoreError::new(&error, Action::List, &place))?;
-        LocalFileSystem::new_with_prefix(path).map_err(StoreError::from)
+        std::fs::read_dir(&path)
+            .map_err(|error| BucketError::diagnose(&error, Action::List, &place))?;
+        LocalFileSystem::new_with_prefix(path).map_err(BucketError::from)
     });
-    let stopped = || "the agent is stopping".to_owned();
+    let stopped = || BucketError::store("the agent is stopping");
     let opened = opening.await.ok_or_else(stopped)?;
     Ok(Arc::new(opened?.with_fsync(true)))
 }
@@ -164,7 +166,7 @@ async fn s3(
     location: &Location,
     http: Transport,
     access: StorageAccess,
-) -> Result<Store, StoreError> {
+) -> Result<Store, BucketError> {
     let (io, variable) = (http.io.clone(), |name| http.io.environment().value(name));
     let endpoint = location.endpoint.clone();
     let endpoint = endpoint
@@ -176,8 +178,8 @@ async fn s3(
         None if endpoint.is_some() => "us-east-1".to_owned(),
         None => {
             let found = quorate_providers::internal::aws_region(&io, AwsSource::Chain).await;
-            found.map_err(|error| {
-                format!("add ?region=NAME to the URL: {}", StoreError::from(error))
+            found.map_err(BucketError::from).map_err(|error| {
+                BucketError::store(format!("add ?region=NAME to the URL: {error}"))
             })?
         }
     };
@@ -235,7 +237,11 @@ async fn aws_credential(
     })
 }
 
-fn azure(location: &Location, http: Transport, access: StorageAccess) -> Result<Store, StoreError> {
+fn azure(
+    location: &Location,
+    http: Transport,
+    access: StorageAccess,
+) -> Result<Store, BucketError> {
     let io = http.io.clone();
     let mut builder = MicrosoftAzureBuilder::new()
         .with_account(location.account.clone().unwrap_or_default())
@@ -258,7 +264,7 @@ fn google(
     location: &Location,
     http: Transport,
     access: StorageAccess,
-) -> Result<Store, StoreError> {
+) -> Result<Store, BucketError> {
     let mut builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(&location.bucket)
         .with_credentials(bearer(access, |bearer| GcpCredential { bearer }))
@@ -313,7 +319,7 @@ impl<T: Send + Sync> CredentialProvider for Renewed<T> {
         }
         let failed = |error| object_store::Error::Generic {
             store: "credentials",
-            source: Box::new(StoreError::from(error)),
+            source: Box::new(BucketError::from(error)),
         };
         let fetched = Arc::new((self.fetch)().await.map_err(failed)?);
         *last = Some((Arc::clone(&fetched), Instant::now()));

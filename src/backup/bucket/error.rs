@@ -13,12 +13,20 @@ use crate::{Location, Service};
 /// Linux defines this error only inside the kernel.
 const ENOTSUPP: i32 = 524;
 
+const REACH_S3: &str = "Let this machine reach S3. In a network without IPv4, set \
+    `AWS_USE_DUALSTACK_ENDPOINT=true` for the agent.";
+
 /// Why the store, or something in it, cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BucketError {
     /// The store has failed or refused.
-    #[error("{0}")]
-    Store(StoreError),
+    #[error("{text}")]
+    Store {
+        /// The failure, in the store's own words.
+        text: String,
+        /// What an operator has to change, if that is known.
+        remedy: Option<String>,
+    },
     /// An object is changed, cut, or not what its name says.
     #[error("{0}")]
     Damaged(String),
@@ -30,67 +38,30 @@ pub enum BucketError {
 impl BucketError {
     /// A failure of the store that has no known remedy.
     pub fn store(text: impl Into<String>) -> Self {
-        Self::Store(StoreError::from(text.into()))
-    }
-
-    pub(super) const fn curable(text: String, remedy: String) -> Self {
-        Self::Store(StoreError {
-            text,
-            remedy: Some(remedy),
-        })
+        let text = text.into();
+        Self::Store { text, remedy: None }
     }
 
     /// What an operator has to change so that the store works, if that is known.
     pub fn remedy(&self) -> Option<&str> {
         match self {
-            Self::Store(error) => error.remedy.as_deref(),
+            Self::Store { remedy, .. } => remedy.as_deref(),
             Self::Damaged(_) | Self::OtherKey(_) => None,
         }
     }
-}
 
-const REACH_S3: &str = "Let this machine reach S3. In a network without IPv4, set \
-    `AWS_USE_DUALSTACK_ENDPOINT=true` for the agent.";
-
-/// A failure in the store's own words.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
-pub struct StoreError {
-    text: String,
-    remedy: Option<String>,
-}
-
-impl From<String> for StoreError {
-    fn from(text: String) -> Self {
-        Self { text, remedy: None }
-    }
-}
-
-impl From<object_store::Error> for StoreError {
-    fn from(error: object_store::Error) -> Self {
-        innermost(&error).into()
-    }
-}
-
-impl From<ResolveError> for StoreError {
-    fn from(error: ResolveError) -> Self {
-        let cause = error.source().map(innermost);
-        Self {
-            text: cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}")),
-            remedy: error.remedy().map(str::to_owned),
-        }
-    }
-}
-
-impl StoreError {
     /// Finds the cause among the library's layers of errors.
-    pub(super) fn new(error: &(dyn Error + 'static), action: Action, place: &Location) -> Self {
+    pub(super) fn diagnose(
+        error: &(dyn Error + 'static),
+        action: Action,
+        place: &Location,
+    ) -> Self {
         let mut causes = sources(error);
         let remedy = causes.find_map(|cause| {
             if let Some(refusal) = cause.downcast_ref::<Refusal>() {
                 refusal.remedy(action, place)
             } else if let Some(of_credentials) = cause.downcast_ref::<Self>() {
-                of_credentials.remedy.clone()
+                of_credentials.remedy().map(str::to_owned)
             } else if let Some(HttpError::Connect { .. }) = cause.downcast_ref() {
                 let is_amazon = place.service == Service::S3 && place.endpoint.is_none();
                 is_amazon.then(|| REACH_S3.to_owned())
@@ -99,13 +70,31 @@ impl StoreError {
             }
         });
         let text = innermost(error);
-        Self { text, remedy }
+        Self::Store { text, remedy }
     }
 
     /// Puts what has failed, such as `cannot list URL`, before the store's words.
-    pub(super) fn during(self, what: &str) -> BucketError {
-        let text = format!("{what}: {}", self.text);
-        BucketError::Store(Self { text, ..self })
+    pub(super) fn during(&self, what: &str) -> Self {
+        Self::Store {
+            text: format!("{what}: {self}"),
+            remedy: self.remedy().map(str::to_owned),
+        }
+    }
+}
+
+impl From<object_store::Error> for BucketError {
+    fn from(error: object_store::Error) -> Self {
+        Self::store(innermost(&error))
+    }
+}
+
+impl From<ResolveError> for BucketError {
+    fn from(error: ResolveError) -> Self {
+        let cause = error.source().map(innermost);
+        Self::Store {
+            text: cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}")),
+            remedy: error.remedy().map(str::to_owned),
+        }
     }
 }
 

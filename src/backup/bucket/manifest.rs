@@ -117,12 +117,12 @@ impl Bucket {
         let name = name(number);
         let unlisted = || BucketError::store(format!("{} is listed, but missing", self.url(&name)));
         let read = self.read(&name).await.map_err(|error| match error {
-            BucketError::Damaged(why) => {
+            BucketError::Damaged(text) => {
                 let folder = self.url(HEAD);
-                BucketError::curable(
-                    why,
-                    format!("Delete {folder}; the servers then rebuild it from the other objects."),
-                )
+                let remedy = Some(format!(
+                    "Delete {folder}; the servers then rebuild it from the other objects."
+                ));
+                BucketError::Store { text, remedy }
             }
             error => error,
         });

@@ -38,8 +38,8 @@ use tokio::time::timeout;
 
 use crate::{Location, Name, Restored};
 pub use encryption::{Header, Keys, Label, MAGIC};
+use error::Action;
 pub use error::BucketError;
-use error::{Action, StoreError};
 pub use listing::{StoredBackup, split};
 pub use trial::Trial;
 
@@ -110,7 +110,7 @@ impl Bucket {
     ) -> Result<T, BucketError> {
         let why = match timeout(limit, call).await {
             Ok(Ok(value)) => return Ok(value),
-            Ok(Err(error)) => StoreError::new(&error, action, &self.location),
+            Ok(Err(error)) => BucketError::diagnose(&error, action, &self.location),
             Err(_elapsed) => silence(limit),
         };
         Err(why.during(&format!("cannot {} {}", action.verb(), self.url(name))))
@@ -246,6 +246,6 @@ fn if_present<T>(result: object_store::Result<T>) -> object_store::Result<Option
     }
 }
 
-fn silence(limit: Duration) -> StoreError {
-    format!("no answer within {} s", limit.as_secs()).into()
+fn silence(limit: Duration) -> BucketError {
+    BucketError::store(format!("no answer within {} s", limit.as_secs()))
 }

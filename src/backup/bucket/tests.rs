@@ -173,7 +173,7 @@ async fn changed_cut_or_foreign_object_is_refused() {
     {
         fake.put(name(1), bytes);
         let error = load(&bucket, 1, &key(1)).await.unwrap_err();
-        assert!(!matches!(error, BucketError::Store(_)), "{error}");
+        assert!(!matches!(error, BucketError::Store { .. }), "{error}");
     }
     fake.put(name(2), good.clone());
     let error = load(&bucket, 2, &key(1)).await.unwrap_err();

@@ -78,7 +78,7 @@ async fn compare(
              one of them. If that is {name}, its backups reach nobody else, so run `quorate operator \
              raft transfer-leader` until it is repaired."
         ),
-        BucketError::Store(_) => {
+        BucketError::Store { .. } => {
             let general = "The cause is unknown. Check the store, and this server's rights there.";
             error.remedy().unwrap_or(general).to_owned()
         }
