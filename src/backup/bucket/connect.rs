@@ -42,7 +42,7 @@ const CREDENTIAL_KEYS: [&str; 3] = ["access_key_id", "client_id", "credentials_f
 impl Bucket {
     /// Opens a place with the credentials of its URL, or of this machine.
     pub async fn open(location: &Location, io: &Io) -> Result<Self, BucketError> {
-        opened(location, Box::pin(connect(location, io, &[]))).await
+        Box::pin(Self::open_datacenter(location, "", io, &[])).await
     }
 
     /// Opens a datacenter's folder for its agent. `queries` are those of `retry_join`, which may have
@@ -65,11 +65,13 @@ impl Bucket {
                 && let of_machine = place.below(datacenter)
                 && let Ok(Ok(())) = timeout(FALLBACK_TIMEOUT, of_machine.try_to_list()).await
             {
-                return Ok(of_machine);
+                return Ok::<_, BucketError>(of_machine);
             }
             Ok(of_provider)
         };
-        opened(location, Box::pin(connecting)).await
+        let opened = timeout(RECORD_TIMEOUT, Box::pin(connecting)).await;
+        let opened = opened.unwrap_or_else(|_| Err(silence(RECORD_TIMEOUT)));
+        opened.map_err(|why| why.during(&format!("cannot open {location}")))
     }
 
     /// Lists a folder that has no objects, so that the answer is short. It lies in the datacenter's
@@ -81,15 +83,6 @@ impl Bucket {
             .await
             .map(drop)
     }
-}
-
-async fn opened(
-    location: &Location,
-    connecting: impl Future<Output = Result<Bucket, BucketError>>,
-) -> Result<Bucket, BucketError> {
-    let opened = timeout(RECORD_TIMEOUT, connecting).await;
-    let opened = opened.unwrap_or_else(|_| Err(silence(RECORD_TIMEOUT)));
-    opened.map_err(|why| why.during(&format!("cannot open {location}")))
 }
 
 fn uses_credentials_of(queries: &[Query], location: &Location) -> bool {
