@@ -1,6 +1,5 @@
 //! Errors from recovering a cluster, with advice for the operator.
 
-use std::io;
 use std::path::PathBuf;
 
 use quorate_base::datadir::DataDirError;
@@ -60,16 +59,6 @@ pub enum RecoverError {
     /// A start failed partway through a recovery.
     #[error("the recovery is unfinished, and goes on at the next start once this is corrected")]
     Unfinished(#[source] Box<Self>),
-    /// A file or directory operation failed. Used when no more specific variant applies.
-    #[error("{operation} {}", path.display())]
-    File {
-        /// The failed operation, such as "copy" or "rename".
-        operation: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The system's error.
-        source: io::Error,
-    },
     /// `peers.json` is invalid; nothing was changed. The message begins like Consul's.
     #[error("recovery failed to parse peers.json: {why}")]
     PeersJson {
@@ -90,20 +79,6 @@ impl From<DataDirError> for RecoverError {
         match error {
             DataDirError::Locked { dir, pid } => Self::Running { dir, pid },
             other => Self::DataDir(other),
-        }
-    }
-}
-
-impl RecoverError {
-    pub(crate) fn file(
-        operation: &'static str,
-        path: impl Into<PathBuf>,
-    ) -> impl FnOnce(io::Error) -> Self {
-        let path = path.into();
-        move |source| Self::File {
-            operation,
-            path,
-            source,
         }
     }
 }

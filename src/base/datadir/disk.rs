@@ -260,7 +260,8 @@ pub(super) fn refused<'a>(
     }
 }
 
-pub(super) fn failed(
+/// Words the error of an `operation`, such as "copy", on a file in a data directory.
+pub fn failed(
     operation: &'static str,
     path: impl Into<PathBuf>,
 ) -> impl FnOnce(io::Error) -> DataDirError {

@@ -30,6 +30,7 @@ mod reset;
 mod tests;
 mod trial;
 
+pub use disk::failed;
 pub use error::DataDirError;
 pub use reset::Reset;
 

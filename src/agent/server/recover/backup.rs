@@ -3,11 +3,10 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use quorate_base::datadir::{DataDirError, failed};
 use quorate_base::host::create_private_dir;
 use quorate_base::types::ClusterId;
 use quorate_raft::offline::EntryId;
-
-use super::RecoverError;
 
 /// Raft's directory in the data directory.
 pub(super) const RAFT: &str = "raft";
@@ -23,13 +22,13 @@ pub(super) fn name(cluster: ClusterId, last: Option<EntryId>) -> String {
 
 /// Copies the raft directory and the `.record` files to the subdirectory `name`, unless that
 /// already exists. The backup gets its final name only when it is complete and synced.
-pub(super) fn make(dir: &Path, name: &str) -> Result<(), RecoverError> {
+pub(super) fn make(dir: &Path, name: &str) -> Result<(), DataDirError> {
     let (whole, partial) = (dir.join(name), dir.join(format!("{name}.partial")));
     if whole.is_dir() {
         return Ok(());
     }
     if partial.exists() {
-        fs::remove_dir_all(&partial).map_err(RecoverError::file("remove", &partial))?;
+        fs::remove_dir_all(&partial).map_err(failed("remove", &partial))?;
     }
     let mut wanted = list(dir)?;
     wanted.retain(|path| path.ends_with(RAFT) || path.extension() == Some("record".as_ref()));
@@ -39,33 +38,33 @@ pub(super) fn make(dir: &Path, name: &str) -> Result<(), RecoverError> {
 }
 
 /// Creates `folder` with copies of these files and directories. Files keep their mode.
-fn copy_into(folder: &Path, paths: &[PathBuf]) -> Result<(), RecoverError> {
-    create_private_dir(folder).map_err(RecoverError::file("create", folder))?;
+fn copy_into(folder: &Path, paths: &[PathBuf]) -> Result<(), DataDirError> {
+    create_private_dir(folder).map_err(failed("create", folder))?;
     for from in paths {
         let to = folder.join(from.file_name().unwrap_or_default());
         if from.is_dir() {
             copy_into(&to, &list(from)?)?;
         } else if !LEFT_OUT.iter().any(|name| from.ends_with(name)) {
-            fs::copy(from, &to).map_err(RecoverError::file("copy", from))?;
+            fs::copy(from, &to).map_err(failed("copy", from))?;
             sync(&to)?;
         }
     }
     sync(folder)
 }
 
-pub(super) fn list(dir: &Path) -> Result<Vec<PathBuf>, RecoverError> {
+pub(super) fn list(dir: &Path) -> Result<Vec<PathBuf>, DataDirError> {
     fs::read_dir(dir)
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect())
-        .map_err(RecoverError::file("list", dir))
+        .map_err(failed("list", dir))
 }
 
-pub(super) fn rename(from: &Path, to: &Path) -> Result<(), RecoverError> {
-    fs::rename(from, to).map_err(RecoverError::file("rename", from))
+pub(super) fn rename(from: &Path, to: &Path) -> Result<(), DataDirError> {
+    fs::rename(from, to).map_err(failed("rename", from))
 }
 
 /// Syncs a file, or the entries of a directory.
-pub(super) fn sync(path: &Path) -> Result<(), RecoverError> {
+pub(super) fn sync(path: &Path) -> Result<(), DataDirError> {
     File::open(path)
         .and_then(|open| open.sync_all())
-        .map_err(RecoverError::file("sync", path))
+        .map_err(failed("sync", path))
 }

@@ -7,7 +7,6 @@ use std::path::Path;
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::types::ClusterId;
 
-use super::RecoverError;
 use super::backup::{RAFT, list, rename, sync};
 use crate::membership::cluster_id;
 
@@ -30,7 +29,7 @@ pub(crate) fn take_back_at_start(dir: &DataDir, folder: &str) -> Result<(), Data
 }
 
 /// The raft data moves last, so that a start after a crash finishes the job.
-pub(super) fn take_back(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
+pub(super) fn take_back(dir: &DataDir, path: &Path) -> Result<(), DataDirError> {
     let Some(name) = dir.load::<String>(RECORD)? else {
         return Ok(());
     };
@@ -46,5 +45,5 @@ pub(super) fn take_back(dir: &DataDir, path: &Path) -> Result<(), RecoverError> 
         rename(&folder.join(RAFT), &path.join(RAFT))?;
         sync(path)?;
     }
-    Ok(dir.remove(RECORD)?)
+    dir.remove(RECORD)
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::Path;
 
 use quorate_autojoin::bootstrap::Ledger;
-use quorate_base::datadir::DataDir;
+use quorate_base::datadir::{DataDir, failed};
 use quorate_base::host::Location;
 use quorate_base::types::{ClusterId, RaftId};
 use quorate_raft::offline::{self, Stored, StoredPeer};
@@ -79,7 +79,7 @@ pub fn plan(path: &Path) -> Result<(Stopped, Intent), RecoverError> {
 /// See [`RecoverError`]. The server's data is unchanged in any case.
 pub fn apply(path: &Path) -> Result<Intent, RecoverError> {
     // This also keeps `DataDir::open` from creating the directory.
-    let owner = path.metadata().map_err(RecoverError::file("stat", path))?;
+    let owner = path.metadata().map_err(failed("stat", path))?;
     let dir = DataDir::open(Location::real(path))?;
     let intent = Stopped::read(&dir, path)?.intent(path)?;
     let stored = intent.store(&dir);
@@ -92,7 +92,7 @@ pub fn apply(path: &Path) -> Result<Intent, RecoverError> {
             && let Err(error) = lchown(&file, Some(owner.uid()), Some(owner.gid()))
             && error.kind() != ErrorKind::PermissionDenied
         {
-            return Err(RecoverError::file("change the owner of", file)(error));
+            return Err(failed("change the owner of", file)(error).into());
         }
     }
     Ok(stored.map(|()| intent)?)

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_autojoin::autopilot::majorities_meet;
 use quorate_autojoin::bootstrap::MEMBERS_MAX;
-use quorate_base::datadir::DataDir;
+use quorate_base::datadir::{DataDir, DataDirError, failed};
 use quorate_base::log::info;
 use quorate_base::types::{ClusterId, RaftId, join_with};
 use quorate_providers::internal::decode_text;
@@ -29,6 +29,7 @@ use super::{Intent, RecoverError, Stopped, backup, describe};
 /// Maximum size of `peers.json` in bytes, far more than any cluster needs.
 const BYTES_MAX: u64 = 64 * 1024;
 
+const INFO_NAME: &str = "peers.info";
 /// The text of `peers.info`.
 const INFO: &str = "\
 The file peers.json in this directory sets the voters of a cluster that has
@@ -72,9 +73,8 @@ pub(super) fn remove_before_first_start(path: &Path) -> Result<(), RecoverError>
 /// Stores the recovery that `peers.json` asks for. On the server's first start, only creates `peers.info`, which
 /// marks the server as having run before. Does blocking I/O.
 pub(super) fn store_intent(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
-    let info_file = info_file(path);
-    if !info_file.exists() {
-        return write_info(&info_file);
+    if !info_file(path).exists() {
+        return Ok(dir.put_file(backup::RAFT, INFO_NAME, INFO.as_bytes(), true)?);
     }
     if !file(path).exists() {
         return Ok(());
@@ -111,35 +111,27 @@ pub(super) fn store_intent(dir: &DataDir, path: &Path) -> Result<(), RecoverErro
 }
 
 /// Removes `peers.json`.
-pub(super) fn remove(path: &Path) -> Result<(), RecoverError> {
+pub(super) fn remove(path: &Path) -> Result<(), DataDirError> {
     let file = file(path);
     if file.exists() {
-        std::fs::remove_file(&file).map_err(RecoverError::file("remove", &file))?;
+        std::fs::remove_file(&file).map_err(failed("remove", &file))?;
     }
     backup::sync(&path.join(backup::RAFT))
 }
 
 fn info_file(path: &Path) -> PathBuf {
-    path.join(backup::RAFT).join("peers.info")
+    path.join(backup::RAFT).join(INFO_NAME)
 }
 
 fn file(path: &Path) -> PathBuf {
     path.join(backup::RAFT).join("peers.json")
 }
 
-fn write_info(path: &Path) -> Result<(), RecoverError> {
-    let folder = path.parent().unwrap_or(path);
-    quorate_base::host::create_private_dir(folder).map_err(RecoverError::file("create", folder))?;
-    std::fs::write(path, INFO).map_err(RecoverError::file("write", path))?;
-    backup::sync(path)?;
-    backup::sync(folder)
-}
-
 fn read(path: &Path) -> Result<Vec<u8>, RecoverError> {
     let mut text = Vec::new();
     File::open(path)
         .and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut text))
-        .map_err(RecoverError::file("read", path))?;
+        .map_err(failed("read", path))?;
     if u64::try_from(text.len()).map_or(true, |len| len > BYTES_MAX) {
         return Err(invalid(format!("it is longer than {BYTES_MAX} bytes")));
     }
