@@ -49,12 +49,9 @@ pub enum OfflineError {
         /// The data directory.
         dir: PathBuf,
     },
-    /// The configuration has no voter, or openraft rejects it.
-    #[error("the raft configuration cannot be written: {reason}")]
-    Refused {
-        /// The error message from openraft.
-        reason: String,
-    },
+    /// The new configuration could elect no leader.
+    #[error("the raft configuration cannot be written: it has no voter")]
+    NoVoter,
 }
 
 /// Selects how much of the log is turned into a snapshot when an operator recovers a cluster from
@@ -124,7 +121,7 @@ pub fn look(dir: &Location, own: RaftId) -> Result<Stored, OfflineError> {
     Ok(Stored {
         term: data.scan.state.vote.map_or(0, |vote| vote.leader_id.term),
         last: data.last().as_ref().map(index_and_term),
-        snapshot: data.start.applied.as_ref().map(index_and_term),
+        snapshot: data.start.last_log_id.as_ref().map(index_and_term),
         committed: data.committed().map(|id| id.index()),
         peers,
         is_torn: data.scan.is_torn,
@@ -154,23 +151,19 @@ pub fn write_snapshot(
     let data = Data::read(dir, own)?;
     let end = data.end(dir, upto)?;
     let mut state = data.replay(dir, end)?;
-    if !peers.iter().any(|peer| peer.is_voter) {
-        let reason = "it has no voter".to_owned();
-        return Err(OfflineError::Refused { reason });
-    }
     let voters = peers.iter().filter(|peer| peer.is_voter);
+    let voters: BTreeSet<_> = voters.map(|peer| peer.id).collect();
+    let has_voter = !voters.is_empty();
     let nodes = peers.iter().map(|entry| (entry.id, entry.peer.clone()));
-    let membership = Membership::new(
-        vec![voters.map(|peer| peer.id).collect::<BTreeSet<_>>()],
-        nodes.collect::<BTreeMap<_, _>>(),
-    )
-    .map_err(|error| OfflineError::Refused {
-        reason: error.to_string(),
-    })?;
+    // Openraft refuses only a voter that is not among the nodes.
+    let membership = Membership::new(vec![voters], nodes.collect::<BTreeMap<_, _>>()).ok();
+    let membership = membership
+        .filter(|_| has_voter)
+        .ok_or(OfflineError::NoVoter)?;
     // If an operator removed one of these servers earlier, allow it to be a member again.
     state.readmit(peers.iter().map(|peer| peer.id));
     // Several survivors write their snapshots at different entries, and would disagree about indexes.
-    let is_repeated = data.start.applied == end && *data.start.membership.log_id() == end;
+    let is_repeated = data.start.last_log_id == end && *data.start.last_membership.log_id() == end;
     if upto == Upto::Last && !is_repeated {
         state.skip_lost_indexes(lost_clusters);
     }
@@ -210,24 +203,19 @@ pub fn last_entry(dir: &Location) -> Result<Option<EntryId>, OfflineError> {
 pub fn drop_covered(dir: &Path, own: RaftId) -> Result<(), OfflineError> {
     let dir = &Location::real(dir);
     let data = Data::read(dir, own)?;
-    match data.start.applied {
+    match data.start.last_log_id {
         Some(upto) => Ok(drop_entries(&log_dir(dir), own, upto)?),
         None => Ok(()),
     }
 }
 
-/// What the newest snapshot holds. Log entries are replayed on top of it.
-#[derive(Debug, Default)]
-struct Start {
-    state: State,
-    applied: Option<LogId>,
-    membership: StoredMembership,
-}
-
 /// Log and snapshot of one server.
 struct Data {
     scan: Scan,
-    start: Start,
+    /// The state in the newest snapshot. Log entries are replayed on top of it.
+    state: State,
+    /// Where that snapshot ends.
+    start: SnapshotMeta,
 }
 
 impl Data {
@@ -247,22 +235,18 @@ impl Data {
             snapshot::check_covers_purged(snapshot_dir(dir).path(), None, scan.state.purged, &[])?;
             None
         };
-        let start = match stored_snapshot {
-            Some(stored_snapshot) => Start {
-                state: stored_snapshot.snapshot.into_contents()?.state,
-                applied: stored_snapshot.meta.last_log_id,
-                membership: stored_snapshot.meta.last_membership,
-            },
-            None => Start::default(),
+        let (state, start) = match stored_snapshot {
+            Some(stored) => (stored.snapshot.into_contents()?.state, stored.meta),
+            None => (State::default(), SnapshotMeta::default()),
         };
-        Ok(Self { scan, start })
+        Ok(Self { scan, state, start })
     }
 
     /// The state after the entries up to `end`.
     fn replay(&self, dir: &Location, end: Option<LogId>) -> Result<State, OfflineError> {
-        let mut state = self.start.state.clone();
+        let mut state = self.state.clone();
         self.scan
-            .for_each_after(&log_dir(dir), self.start.applied, |entry| {
+            .for_each_after(&log_dir(dir), self.start.last_log_id, |entry| {
                 if Some(entry.log_id) <= end
                     && let EntryPayload::Normal(proposal) = entry.payload
                 {
@@ -273,11 +257,11 @@ impl Data {
     }
 
     fn last(&self) -> Option<LogId> {
-        self.scan.state.last.max(self.start.applied)
+        self.scan.state.last.max(self.start.last_log_id)
     }
 
     fn committed(&self) -> Option<LogId> {
-        self.scan.state.committed.max(self.start.applied)
+        self.scan.state.committed.max(self.start.last_log_id)
     }
 
     /// The last log entry that the new snapshot will cover.
@@ -294,9 +278,9 @@ impl Data {
     }
 
     fn last_membership(&self, dir: &Location) -> Result<StoredMembership, OfflineError> {
-        let mut last = self.start.membership.clone();
+        let mut last = self.start.last_membership.clone();
         self.scan
-            .for_each_after(&log_dir(dir), self.start.applied, |entry| {
+            .for_each_after(&log_dir(dir), self.start.last_log_id, |entry| {
                 if let EntryPayload::Membership(membership) = entry.payload {
                     last = StoredMembership::new(Some(entry.log_id), membership);
                 }

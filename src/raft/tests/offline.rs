@@ -188,7 +188,7 @@ async fn data_of_another_node_and_no_data_are_refused() {
     let nothing = nothing.unwrap_err();
     assert!(matches!(nothing, OfflineError::Nothing { .. }), "{nothing}");
     let none = offline::write_snapshot(&dir, id(1), &[], Upto::Last, 1).unwrap_err();
-    assert!(matches!(none, OfflineError::Refused { .. }), "{none}");
+    assert!(matches!(none, OfflineError::NoVoter), "{none}");
 }
 
 #[tokio::test]
