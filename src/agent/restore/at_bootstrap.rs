@@ -8,16 +8,16 @@ use futures_util::StreamExt as _;
 use quorate_api::backups::BackupAvailability;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::bucket::{Bucket, BucketError, Header};
-use quorate_backup::{Manifest, Restored};
-use quorate_base::host::{chunked, lock, propagate_panic};
+use quorate_backup::{Manifest, Name, Restored};
+use quorate_base::host::{chunked, lock, run_blocking};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
+use quorate_http::archive;
 use quorate_raft::{Raft, Status};
 use quorate_server::serve::backups::Stores;
 use quorate_state::{Applied, Command, RestoreStep, SessionsOf, State};
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::advice::unusable;
@@ -120,6 +120,28 @@ async fn holds_clients(components: &Components) -> bool {
         sleep(POLL_INTERVAL).await;
     }
     is_held()
+}
+
+/// Downloads a backup, and passes its state to `prepare`, which may block.
+pub(super) async fn load_backup<T: Send + 'static>(
+    bucket: &Bucket,
+    name: Name,
+    stores: &Stores,
+    prepare: impl FnOnce(State) -> T + Send + 'static,
+) -> Result<T, BucketError> {
+    let mut told = Instant::now();
+    let progress = &mut |bytes: u64, _| {
+        if told.elapsed() > RETRY_INTERVAL {
+            told = Instant::now();
+            info!(target: "agent.backup", downloaded_mib = bytes >> 20, "reading the backup");
+        }
+    };
+    let (object, keys) = (name.to_string(), stores.keys());
+    let (packed, _) = bucket.fetch(&object, &keys, Vec::new(), progress).await?;
+    let decode = move || archive::load(packed.as_slice()).map(|it| prepare(it.state.0));
+    let stopped = || BucketError::store("the agent is stopping");
+    let decoded = run_blocking(decode).await.ok_or_else(stopped)?;
+    decoded.map_err(|error| BucketError::Damaged(format!("{}: {error}", bucket.url(name))))
 }
 
 /// A server of a cluster whose clients are held.
@@ -235,37 +257,22 @@ impl Successor<'_> {
         let name = manifest.backup.ok_or_else(missing)?.name;
         let is_complete = manifest.complete_backup == Some(name)
             && !self.has_met_stranger(&manifest, name.cluster);
-        let (index, old) = (manifest.index, name.cluster);
-        let (name, mut told) = (name.to_string(), Instant::now());
-        let url = bucket.location.below(&name).to_string();
+        let (url, index) = (bucket.url(name), manifest.index);
         info!(target: "agent.backup", url, "restoring the backup");
-        let progress = &mut |bytes: u64, _| {
-            if told.elapsed() > RETRY_INTERVAL {
-                told = Instant::now();
-                info!(target: "agent.backup", downloaded_mib = bytes >> 20, "restoring the backup");
-            }
-        };
-        let (packed, _) = bucket
-            .fetch(&name, &self.stores.keys(), Vec::new(), progress)
-            .await?;
-        let decoding = spawn_blocking(move || {
-            let mut state = quorate_http::archive::load(packed.as_slice())?.state.0;
+        let advance = move |mut state: State| {
             state.advance_to(index);
-            std::io::Result::Ok(state)
-        });
-        let Some(state) = propagate_panic(decoding.await) else {
-            return Ok(());
+            state
         };
-        let state = state.map_err(|error| BucketError::Damaged(format!("{url}: {error}")))?;
+        let state = load_backup(&bucket, name, self.stores, advance).await?;
         let mut sessions = state.sessions(&SessionsOf::All);
         sessions.retain(|entry| entry.session.ttl.is_none());
-        let (header, ..) = bucket.header(&name).await?;
+        let (header, ..) = bucket.header(&name.to_string()).await?;
         let restored = Restored {
             backup_taken_ms: header.taken_ms,
             at_ms: self.components.clock.now_ms(),
             sessions_without_ttl: short_list(sessions.iter().map(|entry| entry.session.id)),
         };
-        self.record_loss(&bucket, old, (!is_complete).then_some(&restored))
+        self.record_loss(&bucket, name.cluster, (!is_complete).then_some(&restored))
             .await?;
         Box::pin(self.restore_gossip_key(&header)).await;
         let replicated = self.replicate(state, is_complete).await;

@@ -2,33 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use quorate_backup::Manifest;
 use quorate_backup::bucket::Bucket;
-use quorate_backup::{Backup, Manifest, Name};
-use quorate_base::host::propagate_panic;
 use quorate_base::types::ClusterId;
 use quorate_gossip::members::alive;
-use quorate_server::serve::backups::Stores;
 use quorate_state::enrolment::Record;
-use tokio::task::spawn_blocking;
 
-use crate::components::Components;
+use super::at_bootstrap::load_backup;
+use super::observe::Observer;
 
-pub(super) struct Clients<'a> {
-    components: &'a Components,
-    stores: &'a Stores,
-    /// The revoked nodes of the backup that was read last.
-    revoked: Option<(Name, Vec<Record>)>,
-}
-
-impl<'a> Clients<'a> {
-    pub(super) const fn new(components: &'a Components, stores: &'a Stores) -> Self {
-        Self {
-            components,
-            stores,
-            revoked: None,
-        }
-    }
-
+impl Observer<'_> {
     /// See [`Observed::proven`](quorate_backup::observed::Observed::proven).
     pub(super) async fn proven(
         &mut self,
@@ -58,18 +41,13 @@ impl<'a> Clients<'a> {
 
     /// The nodes that the newest backup has revoked.
     async fn revoked(&mut self, bucket: &Bucket, manifest: &Manifest) -> Option<&[Record]> {
-        let last = bucket.backups(manifest.cluster).await.ok()?.pop();
-        let newest = manifest.source(last.map(Backup::named))?.name;
+        let newest = bucket.newest(manifest).await.ok()??.name;
         if self.revoked.as_ref().map(|(name, _)| *name) != Some(newest) {
-            let (name, keys) = (newest.to_string(), self.stores.keys());
-            let fetched = bucket.fetch(&name, &keys, Vec::new(), &mut |_, _| {}).await;
-            let (packed, _) = fetched.ok()?;
-            let decoding = spawn_blocking(move || {
-                let state = quorate_http::archive::load(packed.as_slice()).ok()?.state.0;
+            let nodes = load_backup(bucket, newest, self.stores, |state| {
                 let revoked = state.enrolment().records().filter(|node| node.is_revoked);
-                Some(revoked.cloned().collect::<Vec<_>>())
+                revoked.cloned().collect::<Vec<_>>()
             });
-            self.revoked = Some((newest, propagate_panic(decoding.await)??));
+            self.revoked = Some((newest, nodes.await.ok()?));
         }
         self.revoked.as_ref().map(|(_, nodes)| nodes.as_slice())
     }

@@ -6,17 +6,17 @@ use std::time::Duration;
 use quorate_backup::bucket::{Bucket, BucketError};
 use quorate_backup::decide::{Cause, Stage, decide};
 use quorate_backup::observed::{Answer, CloudReport, Observed, Stored};
-use quorate_backup::{Backup, Manifest, Server};
+use quorate_backup::{Backup, Manifest, Name, Server};
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, RaftId};
 use quorate_server::protocol::cluster_version::cluster_version;
 use quorate_server::serve::backups::Stores;
+use quorate_state::enrolment::Record;
 use quorate_state::releases::V0_9;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::clients::Clients;
 use super::cloud::Witness;
 use super::partners::peers;
 use super::role::Roles;
@@ -42,7 +42,8 @@ pub(super) struct Observer<'a> {
     /// `None` on a blank server.
     pub(super) roles: Option<Roles<'a>>,
     witness: Witness<'a>,
-    clients: Clients<'a>,
+    /// The revoked nodes of the backup that was read last.
+    pub(super) revoked: Option<(Name, Vec<Record>)>,
     challenges: Challenges,
     /// Whether the store has conditional writes, and when that was tested.
     exclusive: Option<(bool, Instant)>,
@@ -62,7 +63,7 @@ impl<'a> Observer<'a> {
             raft_id,
             roles,
             witness: Witness::new(components, stores, evidence),
-            clients: Clients::new(components, stores),
+            revoked: None,
             challenges: Challenges::default(),
             exclusive: None,
         }
@@ -91,7 +92,7 @@ impl<'a> Observer<'a> {
             let manifest = bucket.manifest().await?;
             let mut observed = self.observe(manifest, read_at).await;
             if let Some(manifest) = &observed.manifest {
-                observed.proven = Box::pin(self.clients.proven(&bucket, manifest, &heard)).await;
+                observed.proven = Box::pin(self.proven(&bucket, manifest, &heard)).await;
             }
             observed.heard = heard;
             match self.decide(&bucket, &mut observed, &mut asked).await? {

@@ -14,7 +14,6 @@ use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
 use quorate_gossip::members::alive_servers;
-use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -53,7 +52,6 @@ impl From<Warning> for Wait {
 /// A server that has no cluster yet.
 pub(super) struct UninitialisedServer<'a> {
     components: &'a Components,
-    stores: &'a Stores,
     observer: Observer<'a>,
     verdict: Option<(Name, Verdict, Instant)>,
 }
@@ -62,7 +60,6 @@ impl<'a> UninitialisedServer<'a> {
     pub(super) const fn new(observer: Observer<'a>) -> Self {
         Self {
             components: observer.components,
-            stores: observer.stores,
             observer,
             verdict: None,
         }
@@ -178,7 +175,7 @@ impl<'a> UninitialisedServer<'a> {
         let known = known.filter(|(name, _, at)| *name == backup && at.elapsed() < VERDICT_TTL);
         let (verdict, at) = match known {
             Some((_, Err(BucketError::Store { .. }), _)) | None => (
-                bucket.verify(backup, &self.stores.keys()).await,
+                bucket.verify(backup, &self.observer.stores.keys()).await,
                 Instant::now(),
             ),
             Some((_, verdict, at)) => (verdict, at),
