@@ -6,8 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_api::archive::Archive;
-use quorate_backup::Location;
+use quorate_backup::bucket::{Bucket, BucketError, Label};
+use quorate_backup::{Location, Position};
+use quorate_base::host::{Host as _, Real};
 use quorate_http::{Client, ClientError};
+use quorate_providers::Io;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
@@ -115,8 +118,23 @@ impl Save {
             file.rewind().map(|()| (file, index))
         };
         let (file, index) = snapshot.await.map_err(Failure::context(failed))?;
-        let (whose, out) = ((datacenter, cluster), &mut world.out);
-        let url = stored::upload((to, &keys), whose, (file, index), out).await?;
+        let label = Label {
+            taken_ms: Real.now_ms(),
+            position: Position::at(index),
+            ..Label::default()
+        };
+        let bucket = Bucket::open(to, &Io::real()).await?;
+        let bucket = bucket.below(datacenter).signing_with(keys.clone());
+        let out = &mut world.out;
+        let added = bucket
+            .add_snapshot(cluster, file, label, &keys, &mut stored::progress(out))
+            .await;
+        if let Err(error @ BucketError::OtherKey(_)) = &added {
+            return Err(Failure::new(format!(
+                "Error: {error}. Give the servers' current key, or save to another URL"
+            )));
+        }
+        let url = added?;
         out.line(format!(
             "Saved and verified snapshot to index {index} as {url}"
         ));

@@ -7,10 +7,10 @@ use std::io::{self, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
 
 use quorate_api::backups::StoredBackup;
-use quorate_backup::bucket::{Bucket, BucketError, Keys, Label, split};
-use quorate_backup::{Location, Position};
+use quorate_backup::Location;
+use quorate_backup::bucket::{Bucket, BucketError, Keys, split};
 use quorate_base::telemetry::rfc3339;
-use quorate_base::types::{ClusterId, bytes, short_list};
+use quorate_base::types::{bytes, short_list};
 use quorate_config::GossipKey;
 use quorate_http::Client;
 use quorate_providers::Io;
@@ -83,22 +83,20 @@ pub(super) fn location(argument: &Path) -> Result<Option<Location>, Failure> {
     parsed.map_err(|why| Failure::new(format!("Error: the URL {why}")))
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
-fn failed(error: BucketError) -> Failure {
-    if let Some(remedy) = error.remedy() {
-        return Failure::new(format!("Error: {error}\n{remedy}"));
+impl From<BucketError> for Failure {
+    fn from(error: BucketError) -> Self {
+        Self::new(match (&error, error.remedy()) {
+            (_, Some(remedy)) => format!("Error: {error}\n{remedy}"),
+            (BucketError::OtherKey(_), None) => format!(
+                "Error: {error}. Give -secret-file the current file of the cluster that took it, or -key-file its `backup.key`"
+            ),
+            (_, None) => format!("Error: {error}"),
+        })
     }
-    let advice = match error {
-        BucketError::OtherKey(_) => {
-            ". Give -secret-file the current file of the cluster that took it, or -key-file its `backup.key`"
-        }
-        _ => "",
-    };
-    Failure::new(format!("Error: {error}{advice}"))
 }
 
 /// Reports a long transfer on standard error. A total is known only while reading.
-fn progress(out: &mut Out) -> impl FnMut(u64, Option<u64>) + Send {
+pub(super) fn progress(out: &mut Out) -> impl FnMut(u64, Option<u64>) + Send {
     let mut progress = Progress::new();
     move |done, all| {
         let line = match all {
@@ -106,32 +104,6 @@ fn progress(out: &mut Out) -> impl FnMut(u64, Option<u64>) + Send {
             None => format!("Uploaded {} MiB", done >> 20),
         };
         progress.report(out, line);
-    }
-}
-
-/// Stores a snapshot as a backup of a cluster, and returns its URL.
-pub(super) async fn upload(
-    (location, keys): (&Location, &Keys),
-    (datacenter, cluster): (&str, ClusterId),
-    (snapshot, index): (File, u64),
-    out: &mut Out,
-) -> Result<Location, Failure> {
-    let bucket = Bucket::open(location, &Io::real()).await.map_err(failed)?;
-    let label = Label {
-        taken_ms: quorate_base::host::Host::now_ms(&quorate_base::host::Real),
-        position: Position::at(index),
-        ..Label::default()
-    };
-    let bucket = bucket.below(datacenter).signing_with(keys.clone());
-    let progress = &mut progress(out);
-    match bucket
-        .add_snapshot(cluster, snapshot, label, keys, progress)
-        .await
-    {
-        Err(error @ BucketError::OtherKey(_)) => Err(Failure::new(format!(
-            "Error: {error}. Give the servers' current key, or save to another URL"
-        ))),
-        stored => stored.map_err(failed),
     }
 }
 
@@ -144,7 +116,7 @@ pub(super) async fn download(
     out: &mut Out,
 ) -> Result<File, Failure> {
     let file = location.path.pop_if(|it| it.ends_with(".backup"));
-    let bucket = Bucket::open(&location, &Io::real()).await.map_err(failed)?;
+    let bucket = Bucket::open(&location, &Io::real()).await?;
     if let Some(name) = file {
         return fetch(&bucket, &name, keys, out).await;
     }
@@ -177,7 +149,7 @@ fn is_empty(mut snapshot: &File) -> io::Result<bool> {
 }
 
 async fn fetch(bucket: &Bucket, name: &str, keys: &Keys, out: &mut Out) -> Result<File, Failure> {
-    let (header, ..) = bucket.header(name).await.map_err(failed)?;
+    let (header, ..) = bucket.header(name).await?;
     let url = bucket.location.below(name);
     out.problem(format!(
         "Reading {url}, taken at {}",
@@ -185,10 +157,7 @@ async fn fetch(bucket: &Bucket, name: &str, keys: &Keys, out: &mut Out) -> Resul
     ));
     let unkept = Failure::context("Error creating a temporary file");
     let (file, progress) = (tempfile::tempfile().map_err(unkept)?, &mut progress(out));
-    let (mut file, _) = bucket
-        .fetch(name, keys, file, progress)
-        .await
-        .map_err(failed)?;
+    let (mut file, _) = bucket.fetch(name, keys, file, progress).await?;
     file.rewind()
         .map_err(Failure::context("Error reading the download"))?;
     Ok(file)
@@ -204,7 +173,7 @@ struct Newest {
 }
 
 async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure> {
-    let objects = bucket.objects().await.map_err(failed)?;
+    let objects = bucket.objects().await?;
     let folders = objects.iter().filter_map(|it| Some(split(&it.path)?.0));
     let mut found = Newest::default();
     for folder in folders.collect::<BTreeSet<_>>() {
@@ -219,7 +188,7 @@ async fn newest(bucket: &Bucket, wanted: Option<&str>) -> Result<Newest, Failure
                 manifest.cluster, datacenter.location
             )));
         }
-        let history = datacenter.history().await.map_err(failed)?;
+        let history = datacenter.history().await?;
         let path_of = |cluster| Some(format!("{folder}{}", history.source(cluster)?));
         let rivals = manifest.map_or_default(|manifest| manifest.rivals);
         for latest in &history.latest() | &rivals {
@@ -294,8 +263,8 @@ impl List {
             let no_url =
                 || Failure::new("Error: give a URL, such as s3://BUCKET or file:///FOLDER");
             let location = location(url)?.ok_or_else(no_url)?;
-            let bucket = Bucket::open(&location, &Io::real()).await.map_err(failed)?;
-            bucket.list().await.map_err(failed)?
+            let bucket = Bucket::open(&location, &Io::real()).await?;
+            bucket.list().await?
         } else {
             list_at_server(&self.agent.client(&world.env)?).await?
         };
