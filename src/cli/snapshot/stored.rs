@@ -208,26 +208,14 @@ fn only<'a>(
     place: &Location,
     wanted: Option<&str>,
 ) -> Result<&'a str, Failure> {
-    let folders: BTreeSet<_> = found
-        .iter()
-        .filter_map(|path| Some(split(path)?.0))
-        .collect();
     match found {
         [only] => Ok(only),
-        _ if folders.len() > 1 => Err(Failure::new(format!(
-            "Error: {place} has backups of several datacenters; give the URL of one: {}",
-            short_list(
-                folders
-                    .iter()
-                    .map(|folder| place.below(folder.trim_end_matches('/')))
-            )
-        ))),
         [] => {
             let whose = wanted.map_or_default(|name| format!(" of datacenter {name}"));
             Err(Failure::new(format!("Error: {place} has no backup{whose}")))
         }
         _ => Err(Failure::new(format!(
-            "Error: {place} has backups of several clusters; give the URL of one. Their newest are: {}",
+            "Error: {place} has backups of several datacenters or clusters; give the URL of one. Their newest are: {}",
             short_list(found.iter().map(|it| place.below(it)))
         ))),
     }

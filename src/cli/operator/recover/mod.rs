@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_api::backups::RecoveryReport;
-use quorate_backup::Name;
+use quorate_backup::bucket::split;
 use quorate_http::Client;
 use tokio::time::{sleep, timeout};
 
@@ -166,10 +166,8 @@ impl Recover {
 
 /// The name of the backup that a URL points to.
 fn name_in(url: &str) -> Option<String> {
-    let mut parts = url.split('?').next()?.rsplit('/');
-    let (file, cluster) = parts.next().zip(parts.next())?;
-    let name = format!("{cluster}/{file}");
-    name.parse::<Name>().is_ok().then_some(name)
+    let (_folder, name) = split(url.split('?').next()?)?;
+    Some(name.to_string())
 }
 
 /// No server may give up its data for a file that cannot be restored.
