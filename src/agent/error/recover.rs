@@ -10,21 +10,9 @@ use quorate_raft::offline::OfflineError;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoverError {
-    /// An agent uses the data directory.
-    #[error(
-        "an agent is running on {}{}; stop it first",
-        dir.display(),
-        pid.map_or_default(|pid| format!(" (pid {pid})"))
-    )]
-    Running {
-        /// The data directory.
-        dir: PathBuf,
-        /// The process id in the agent's lock file.
-        pid: Option<u32>,
-    },
-    /// The data directory cannot be read or written.
+    /// The data directory is in use, or cannot be read or written.
     #[error(transparent)]
-    DataDir(DataDirError),
+    DataDir(#[from] DataDirError),
     /// No server has ever used this directory.
     #[error("{} is not the data directory of a server: it holds no raft-id", dir.display())]
     NotAServer {
@@ -71,14 +59,4 @@ pub enum RecoverError {
          operator error"
     )]
     NoState,
-}
-
-/// A held lock means that an agent is running.
-impl From<DataDirError> for RecoverError {
-    fn from(error: DataDirError) -> Self {
-        match error {
-            DataDirError::Locked { dir, pid } => Self::Running { dir, pid },
-            other => Self::DataDir(other),
-        }
-    }
 }

@@ -21,8 +21,8 @@ fn ownership(error: &io::Error) -> &'static str {
 pub enum DataDirError {
     /// Another process has the directory open.
     #[error(
-        "data directory {} is in use by another process{}; stop it, or give this agent a \
-         directory of its own with -data-dir",
+        "data directory {} is in use by another process{}; stop it, or name another \
+         directory with -data-dir",
         dir.display(),
         pid.map_or_default(|pid| format!(" (pid {pid})"))
     )]
