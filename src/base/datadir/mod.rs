@@ -195,21 +195,6 @@ impl DataDir {
         self.backend.write(NODE_ID, id.to_string().as_bytes())
     }
 
-    /// Returns the stored raft id, or generates and stores a new one. Fails if the id is missing
-    /// but a raft log exists, because a log must never be used under a new id.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`DataDirError::OrphanLog`] if a log exists but the id is missing. Other errors are
-    /// the same as for [`DataDir::node_id`].
-    pub fn raft_id(&self) -> Result<RaftId, DataDirError> {
-        if let Some(id) = self.known_raft_id()? {
-            return Ok(id);
-        }
-        self.check_no_raft_data()?;
-        self.new_raft_id()
-    }
-
     /// The stored raft id, if any. Never generates an id.
     ///
     /// # Errors
@@ -222,21 +207,14 @@ impl DataDir {
             .transpose()
     }
 
-    /// Picks and stores a new generation, a number that increases each time the agent starts.
+    /// Picks a new generation, a number that increases each time the agent starts.
     ///
     /// Normally returns `now_ms` (milliseconds since the Unix epoch). If the clock has gone
-    /// backwards, returns the previous generation plus one.
+    /// backwards, returns the stored generation plus one.
     ///
     /// # Errors
     ///
-    /// As [`DataDir::load`] and [`DataDir::store`].
-    pub fn generation(&self, now_ms: u64) -> Result<u64, DataDirError> {
-        let generation = self.next_generation(now_ms)?;
-        self.store_generation(generation)?;
-        Ok(generation)
-    }
-
-    /// Like [`DataDir::generation`], but stores nothing.
+    /// As [`DataDir::load`].
     pub fn next_generation(&self, now_ms: u64) -> Result<u64, DataDirError> {
         let last: Option<u64> = self.load(GENERATION)?;
         Ok(last.map_or(now_ms, |last| now_ms.max(last.saturating_add(1))))

@@ -102,7 +102,8 @@ impl DataDir {
         }
     }
 
-    /// Fails if there is raft data, for a caller that found no raft id.
+    /// Fails if there is raft data, for a caller that found no raft id. A log must never be used
+    /// under a new id.
     pub fn check_no_raft_data(&self) -> Result<(), DataDirError> {
         let Some(dir) = self.location() else {
             return Ok(());
@@ -212,7 +213,7 @@ mod tests {
     #[test]
     fn new_node_id_disowns_raft_id_without_record() {
         let dir = DataDir::memory();
-        let id = dir.raft_id().unwrap();
+        let id = dir.new_raft_id().unwrap();
         dir.node_id(Some(NodeId::new(1))).unwrap();
         assert_eq!(dir.raft_owner(id).unwrap(), None);
         dir.node_id(None).unwrap();

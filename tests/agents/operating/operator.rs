@@ -170,7 +170,7 @@ fn bound_to_the_lost(world: &World) -> ClusterId {
     let mut dirs = Vec::new();
     for n in [1, 2] {
         let dir = DataDir::open(Location::real(world.path(&format!("data-{n}")))).unwrap();
-        let ids = (dir.node_id(None).unwrap(), dir.raft_id().unwrap());
+        let ids = (dir.node_id(None).unwrap(), dir.new_raft_id().unwrap());
         members.push(server(n, ids.0, ids.1));
         dirs.push(dir);
     }

@@ -6,7 +6,12 @@ use super::*;
 fn ids_are_stable_and_unique_per_directory() {
     let lives = |dir: &Path| {
         let open = DataDir::open(Location::real(dir)).unwrap();
-        (open.node_id(None).unwrap(), open.raft_id().unwrap())
+        let node_id = open.node_id(None).unwrap();
+        let known = open.known_raft_id().unwrap();
+        (
+            node_id,
+            known.unwrap_or_else(|| open.new_raft_id().unwrap()),
+        )
     };
     let ((_r1, one), (_r2, two)) = (fresh(), fresh());
     let first = lives(&one);
@@ -52,11 +57,13 @@ fn log_without_raft_id_is_error() {
     let (_root, dir) = fresh();
     let open = DataDir::open(Location::real(&dir)).unwrap();
     fs::create_dir_all(dir.join("raft")).unwrap();
-    let id = open.raft_id().unwrap();
+    open.check_no_raft_data().unwrap();
+    let id = open.new_raft_id().unwrap();
     fs::write(dir.join("raft/log"), "x").unwrap();
-    assert_eq!(open.raft_id().unwrap(), id);
+    assert_eq!(open.known_raft_id().unwrap(), Some(id));
     fs::remove_file(dir.join("raft-id")).unwrap();
-    let error = open.raft_id().unwrap_err();
+    assert_eq!(open.known_raft_id().unwrap(), None);
+    let error = open.check_no_raft_data().unwrap_err();
     assert!(matches!(error, DataDirError::OrphanLog { .. }), "{error}");
     assert!(!dir.join("raft-id").exists());
 }
@@ -65,10 +72,10 @@ fn log_without_raft_id_is_error() {
 fn generation_never_decreases() {
     let (_root, dir) = fresh();
     let start = |now_ms| {
-        DataDir::open(Location::real(&dir))
-            .unwrap()
-            .generation(now_ms)
-            .unwrap()
+        let open = DataDir::open(Location::real(&dir)).unwrap();
+        let generation = open.next_generation(now_ms).unwrap();
+        open.store_generation(generation).unwrap();
+        generation
     };
     let got = [1_000, 2_000, 500, 2_002, 2_001].map(start);
     assert_eq!(got, [1_000, 2_000, 2_001, 2_002, 2_003]);
@@ -86,5 +93,5 @@ fn malformed_id_is_corruption() {
         }
     }
     assert!(open.node_id(None).is_err());
-    assert!(open.raft_id().is_err());
+    assert!(open.known_raft_id().is_err());
 }

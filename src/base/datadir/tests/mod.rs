@@ -44,7 +44,7 @@ fn new_directory_is_owner_only() {
     let (_root, dir) = fresh();
     let open = DataDir::open(Location::real(&dir)).unwrap();
     open.node_id(None).unwrap();
-    open.raft_id().unwrap();
+    open.new_raft_id().unwrap();
     open.store("x", &1_u8).unwrap();
     assert_eq!(mode(&dir), 0o700);
     for file in ["lock", "node-id", "raft-id", "x.record"] {
@@ -135,7 +135,7 @@ fn inspect_writes_nothing_and_takes_lock() {
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
     let held = DataDir::open(Location::real(dir.path())).unwrap();
-    let id = held.raft_id().unwrap();
+    let id = held.new_raft_id().unwrap();
     let refused = DataDir::inspect(dir.path()).unwrap_err();
     let own = Some(std::process::id());
     assert!(

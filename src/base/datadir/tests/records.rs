@@ -96,20 +96,20 @@ fn corrupt_record_error_names_file() {
 fn corrupt_optional_record_suggests_removal() {
     let (_root, dir) = fresh();
     let open = DataDir::open(Location::real(&dir)).unwrap();
-    open.generation(1_000).unwrap();
+    open.store_generation(1_000).unwrap();
     open.store_peers(&[]).unwrap();
     fs::write(dir.join("peers.record"), "").unwrap();
     fs::write(dir.join("generation.record"), "").unwrap();
     let texts = [
         open.peers().unwrap_err().to_string(),
-        open.generation(2_000).unwrap_err().to_string(),
+        open.next_generation(2_000).unwrap_err().to_string(),
     ];
     for (text, file) in texts.iter().zip(["peers.record", "generation.record"]) {
         assert!(text.contains("remove it") && text.contains(file), "{text}");
         fs::remove_file(dir.join(file)).unwrap();
     }
     assert_eq!(open.peers().unwrap(), []);
-    assert_eq!(open.generation(2_000).unwrap(), 2_000);
+    assert_eq!(open.next_generation(2_000).unwrap(), 2_000);
 }
 
 #[test]
@@ -138,9 +138,12 @@ fn memory_backend_behaves_like_disk() {
     let data = DataDir::memory();
     assert_eq!(data.path(), None);
     assert_eq!(data.node_id(None).unwrap(), data.node_id(None).unwrap());
-    assert_eq!(data.raft_id().unwrap(), data.raft_id().unwrap());
-    assert_eq!(data.generation(5).unwrap(), 5);
-    assert_eq!(data.generation(5).unwrap(), 6);
+    data.check_no_raft_data().unwrap();
+    let raft_id = data.new_raft_id().unwrap();
+    assert_eq!(data.known_raft_id().unwrap(), Some(raft_id));
+    assert_eq!(data.next_generation(5).unwrap(), 5);
+    data.store_generation(5).unwrap();
+    assert_eq!(data.next_generation(5).unwrap(), 6);
     assert_eq!(data.load::<u8>("x").unwrap(), None);
     data.store("x", &1_u8).unwrap();
     assert_eq!(data.load::<u8>("x").unwrap(), Some(1));
