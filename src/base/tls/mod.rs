@@ -222,15 +222,6 @@ impl Tls {
         }
     }
 
-    /// Reloads the files. Only new connections are affected.
-    ///
-    /// # Errors
-    /// As [`Tls::load`]. The previous configuration then stays in effect.
-    pub fn reload(&self, settings: &Settings) -> Result<(), TlsError> {
-        let files = Arc::new(Files::read(settings, false)?);
-        self.update(|inputs| inputs.files = files)
-    }
-
     /// Adopts the configuration of `other`. Only new connections are affected.
     pub fn take(&self, other: &Self) {
         let files = Arc::clone(&lock(&other.inputs).files);

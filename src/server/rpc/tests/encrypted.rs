@@ -211,13 +211,13 @@ async fn reload_applies_valid_files_to_new_connections() {
         key_file: Some(pki.path(&format!("{CLIENT}-key"))),
         ..strict.clone()
     };
-    tls.reload(&client).unwrap();
+    tls.take(&Tls::load(&client).unwrap());
     kept.call(served.addr, bytes("x"), LONG).await.unwrap();
     let fresh = testing::pool(encrypted(3, &strict).0);
     assert!(fresh.call(served.addr, bytes("x"), LONG).await.is_err());
-    tls.reload(&strict).unwrap();
+    tls.take(&Tls::load(&strict).unwrap());
     std::fs::write(pki.path(SERVER), "no certificate").unwrap();
-    let error = tls.reload(&strict).unwrap_err().to_string();
+    let error = Tls::load(&strict).unwrap_err().to_string();
     assert!(error.contains(&shown(&pki.path(SERVER))), "{error}");
     fresh.call(served.addr, bytes("x"), LONG).await.unwrap();
 }
