@@ -103,7 +103,6 @@ impl LogSizes {
 }
 
 /// Triggers the snapshots and purges of one raft node.
-#[derive(Clone)]
 pub(super) struct Compaction {
     raft: openraft::Raft<TypeConfig, Machine>,
     published: Arc<Published>,
@@ -121,7 +120,7 @@ impl Compaction {
         published: &Arc<Published>,
         connector: &Connector,
         config: RaftConfig,
-    ) -> Self {
+    ) {
         let compaction = Self {
             raft: raft.clone(),
             published: Arc::clone(published),
@@ -129,8 +128,7 @@ impl Compaction {
             config,
             kept_from: Arc::clone(&connector.kept_from),
         };
-        tokio::spawn(compaction.clone().run());
-        compaction
+        tokio::spawn(compaction.run());
     }
 
     async fn run(self) -> Option<()> {
@@ -169,7 +167,7 @@ impl Compaction {
     }
 
     /// Purges the log after a snapshot of `covered` entries, except for the trailing entries.
-    pub(super) async fn purge(&self, covered: u64) -> Result<(), Fatal<TypeConfig>> {
+    async fn purge(&self, covered: u64) -> Result<(), Fatal<TypeConfig>> {
         let by_bytes = self.published.log_sizes.trim(covered, self.budget());
         let by_count = covered.saturating_sub(self.config.trailing_logs);
         let by_restore = Some(self.published.log_sizes.restored()).filter(|end| *end <= covered);

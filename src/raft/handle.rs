@@ -72,7 +72,6 @@ pub(super) struct Inner {
     pub(super) admission: Admission,
     suspends: Suspends,
     pub(super) snapshot_syncs: SyncTimes,
-    compaction: Compaction,
     /// The lowest term in which this node may serve reads under a leader lease. Starts at 0. When
     /// the node gives up leadership, this becomes the current term plus one.
     revoked: AtomicU64,
@@ -139,7 +138,7 @@ impl Raft {
             timers,
         };
         tokio::spawn(pace.run());
-        let compaction = Compaction::spawn(&raft, &published, &connector, config);
+        Compaction::spawn(&raft, &published, &connector, config);
         let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers);
         let inner = Arc::new(Inner {
             view: view::spawn(status, raft.metrics(), raft.server_metrics()),
@@ -148,7 +147,6 @@ impl Raft {
             admission: Admission::default(),
             suspends: Suspends::new(wall),
             snapshot_syncs: connector.snapshots.sync_times.clone(),
-            compaction,
             inbox,
             metrics: raft.metrics(),
             raft,
@@ -474,30 +472,6 @@ impl Raft {
         let mut watch = self.watch_status();
         // If raft has stopped, there is nothing to wait for.
         drop(watch.wait_for(|status| covered(status) >= restored).await);
-    }
-
-    /// Triggers a snapshot, and waits until a snapshot covers every entry applied before this call.
-    ///
-    /// # Errors
-    /// `Stopped`. This includes a failure to write the snapshot, which stops raft.
-    pub async fn snapshot_now(&self) -> Result<(), RaftError> {
-        let Status {
-            applied,
-            mut snapshot,
-            ..
-        } = self.status();
-        let mut watch = self.watch_status();
-        while snapshot.map(|(index, _)| index) < applied {
-            let triggered = self.inner.raft.trigger().snapshot().await;
-            triggered.map_err(|fatal| RaftError::stopped(&fatal))?;
-            // openraft ignores the trigger while an earlier snapshot is in progress, so the loop
-            // may have to trigger again.
-            let made = watch.wait_for(|status| status.snapshot != snapshot).await?;
-            snapshot = made.snapshot;
-        }
-        let covered = snapshot.map_or(0, |(index, _)| index.saturating_add(1));
-        let purged = self.inner.compaction.purge(covered).await;
-        purged.map_err(|fatal| RaftError::stopped(&fatal))
     }
 }
 

@@ -37,7 +37,7 @@ async fn single_server_shows_its_writes_after_a_restart_from_snapshot_and_log() 
     let cluster = Cluster::on_disk();
     let nodes = cluster.bootstrap(&[id(1)]).await;
     put(&nodes[0], "in the snapshot").await;
-    nodes[0].snapshot_now().await.unwrap();
+    take_snapshot(&nodes[0]).await;
     put(&nodes[0], "in the log").await;
     let [node] = nodes.try_into().unwrap();
     cluster.stop(node).await;
@@ -128,7 +128,7 @@ async fn learner_behind_the_purged_log_gets_the_snapshot_in_pieces() {
         let large = set(&format!("large{number}"), vec![number; 512 * 1024]);
         within(nodes[0].write(large)).await.unwrap();
     }
-    nodes[0].snapshot_now().await.unwrap();
+    purge_log(&nodes[0]).await;
     let late = cluster.start(id(2)).await;
     nodes[0].add_learner(id(2), peer(id(2))).await.unwrap();
     shows(&late, "large4").await;
@@ -185,7 +185,7 @@ async fn snapshots_without_log_fail_to_start() {
     let cluster = Cluster::on_disk();
     let nodes = cluster.bootstrap(&[id(1)]).await;
     put(&nodes[0], "a").await;
-    nodes[0].snapshot_now().await.unwrap();
+    take_snapshot(&nodes[0]).await;
     let [node] = nodes.try_into().unwrap();
     cluster.stop(node).await;
     let log = cluster.dir(id(1)).unwrap().join("raft/log");
@@ -228,7 +228,7 @@ async fn corrupt_snapshot_not_covered_by_log_fails_start() {
     cluster.config.trailing_logs = 0;
     let nodes = cluster.bootstrap(&[id(1)]).await;
     put(&nodes[0], "a").await;
-    nodes[0].snapshot_now().await.unwrap();
+    purge_log(&nodes[0]).await;
     // Write another entry: once it is durable, so is the purge.
     put(&nodes[0], "b").await;
     let [node] = nodes.try_into().unwrap();

@@ -73,6 +73,21 @@ async fn put_through_any(nodes: &[Raft], key: &str) {
     within(attempts).await;
 }
 
+/// Has a node take a snapshot of all that it has applied, and returns the last index in it.
+async fn take_snapshot(raft: &Raft) -> u64 {
+    let applied = raft.status().applied.unwrap();
+    raft.inner.raft.trigger().snapshot().await.unwrap();
+    let is_taken = |status: &Status| status.snapshot.is_some_and(|(index, _)| index >= applied);
+    let status = until(raft, "has the snapshot", is_taken).await;
+    status.snapshot.unwrap().0
+}
+
+/// Replaces a node's log with a snapshot. The node purges it too, but maybe after the test's next step.
+async fn purge_log(raft: &Raft) {
+    let last = take_snapshot(raft).await;
+    raft.inner.raft.trigger().purge_log(last).await.unwrap();
+}
+
 async fn within<T: Debug>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(DEADLINE, future).await.unwrap()
 }

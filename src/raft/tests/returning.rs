@@ -83,7 +83,7 @@ async fn only_node_with_a_write_refuses_a_later_snapshot_that_lacks_it() {
     }
     for node in &nodes[1..] {
         shows(node, "c").await;
-        node.snapshot_now().await.unwrap();
+        purge_log(node).await;
     }
 
     cluster.net.heal();

@@ -7,7 +7,7 @@ async fn purged(cluster: &mut Cluster) -> (Raft, PathBuf) {
     cluster.config.trailing_logs = 0;
     let leading = cluster.bootstrap(&[id(1)]).await.remove(0);
     put(&leading, "a").await;
-    leading.snapshot_now().await.unwrap();
+    purge_log(&leading).await;
     let dir = cluster.dir(id(1)).unwrap().join("raft/snapshots");
     let file = std::fs::read_dir(dir).unwrap().next().unwrap();
     (leading, file.unwrap().path())
