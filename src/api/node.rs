@@ -230,20 +230,8 @@ pub struct Abandoned {
     pub wipes_raft: bool,
 }
 
-/// Describes how up to date a snapshot was when a server took it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SavedSnapshot {
-    /// The raft index of the last change in the snapshot.
-    pub index: u64,
-    /// Whether the server knew of a leader at the time of the snapshot.
-    pub known_leader: bool,
-    /// The time since the server last heard from the leader, in milliseconds, as of the snapshot.
-    /// Zero if the server was the leader.
-    pub last_contact_ms: u64,
-}
-
-/// A snapshot's metadata and its archive, streamed from the server.
-pub type SnapshotDownload = (SavedSnapshot, Chunks);
+/// How up to date a snapshot was when it was taken, and its archive, streamed from the server.
+pub type SnapshotDownload = (Reading<()>, Chunks);
 
 /// What a server produces only as fast as it is read.
 pub type Chunks = BoxStream<'static, Result<Bytes, NodeError>>;

@@ -29,7 +29,7 @@ pub use json::why::{SourceJson, WhyJson};
 pub use metrics::Metrics;
 pub use quorate_api::node::{
     Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
-    PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
+    PeerName, RaftConfiguration, RaftPeer, Read, SnapshotDownload, Stats,
 };
 pub use server::Api;
 pub use server::listener::Listener;

@@ -67,14 +67,8 @@ pub(crate) async fn serve(context: Context, request: ApiRequest) -> HandlerResul
 async fn save(context: Context, request: ApiRequest) -> HandlerResult {
     let consistency = request.params.consistency()?;
     let (saved, chunks) = context.node.save_snapshot(consistency).await?;
-    let found = quorate_api::Reading {
-        data: (),
-        index: saved.index,
-        known_leader: saved.known_leader,
-        last_contact_ms: saved.last_contact_ms,
-    };
     let reply = Reply::stream("application/x-gzip", Body::from_stream(chunks));
-    Ok(reply.with_freshness(&found, consistency))
+    Ok(reply.with_freshness(&saved, consistency))
 }
 
 async fn restore(context: Context, request: ApiRequest) -> HandlerResult {

@@ -8,7 +8,6 @@ use std::time::Duration;
 use quorate_api::fleet::{Fleet, NodeReport};
 use quorate_api::node::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
-    SavedSnapshot,
 };
 use quorate_api::wan::{FailedOver, Failover};
 use quorate_api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select};
@@ -169,7 +168,7 @@ calls! {
     renew_session(id: SessionId) -> Option<SessionEntry> {
         Request::RenewSession(id), Response::Session(entry) => entry.map(|entry| *entry)
     }
-    save_snapshot(consistency: Consistency) -> (SocketAddr, u64, SavedSnapshot) {
+    save_snapshot(consistency: Consistency) -> (SocketAddr, u64, Reading<()>) {
         Request::SaveSnapshot(consistency), Response::Snapshot(at, id, saved) => (at, id, saved)
     }
     resolve(accessor: Option<String>) -> Grant {

@@ -20,8 +20,7 @@ use bytes::Bytes;
 use quorate_api::audit::AgentChange;
 use quorate_api::fleet::{Fleet, NodeReport};
 use quorate_api::node::{
-    AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
-    SavedSnapshot, StreamedKeys,
+    AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read, StreamedKeys,
 };
 use quorate_api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select, Selected};
 use quorate_autojoin::bootstrap;
@@ -340,7 +339,7 @@ pub enum Response {
     Session(Option<Box<SessionEntry>>),
     /// The response to `SaveSnapshot`. It gives the address of the server to download the snapshot
     /// from, and the download's id.
-    Snapshot(SocketAddr, u64, SavedSnapshot),
+    Snapshot(SocketAddr, u64, Reading<()>),
     /// The next chunk of a snapshot download. Empty once all chunks have been sent.
     SnapshotChunk(Bytes),
     /// The response to `Select`.

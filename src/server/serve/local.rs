@@ -5,10 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::archive::Archive;
-use quorate_api::node::{
-    AutopilotReport, Consistency, NodeError, RaftConfiguration, RaftPeer, SavedSnapshot,
-};
-use quorate_api::{Workers, overloaded, rehearse};
+use quorate_api::node::{AutopilotReport, Consistency, NodeError, RaftConfiguration, RaftPeer};
+use quorate_api::{Reading, Workers, overloaded, rehearse};
 use quorate_base::acl::{ApiCaller, Authorizer};
 use quorate_base::host::Clock;
 use quorate_base::telemetry::AuditLog;
@@ -392,7 +390,8 @@ impl Local {
         let state = self.raft.state();
         let status = self.raft.status();
         let now_ms = self.clock.now_ms();
-        let saved = SavedSnapshot {
+        let saved = Reading {
+            data: (),
             index: state.last_index(),
             known_leader: status.leader.is_some(),
             last_contact_ms: millis(age),
