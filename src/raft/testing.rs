@@ -119,9 +119,7 @@ impl Wire {
             node = None;
         }
         let Some(node) = node else {
-            return Err(TransportError::Unreachable(format!(
-                "nobody listens on {to}"
-            )));
+            return Err(TransportError::Failed(format!("nobody listens on {to}")));
         };
         let answer = node.handle(payload).await;
         self.net.travel(self.own).await;
@@ -131,7 +129,7 @@ impl Wire {
         answer.map_err(|error| {
             let reason = error.to_string();
             self.net.refusals.lock().unwrap().push(reason.clone());
-            TransportError::Refused(reason)
+            TransportError::Failed(reason)
         })
     }
 }

@@ -63,7 +63,7 @@ mod tests {
         ) -> BoxFuture<'a, Result<Bytes, TransportError>> {
             let _full_or_over = self.0.try_send(to.rpc_addr);
             let reason = "lost".to_owned();
-            async { Err(TransportError::Unreachable(reason)) }.boxed()
+            async { Err(TransportError::Failed(reason)) }.boxed()
         }
     }
 

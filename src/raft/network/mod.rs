@@ -37,18 +37,13 @@ pub(super) const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Why a request to a peer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
-    /// The connection could not be established or was lost. The peer may have processed the
-    /// message.
-    #[error("peer is not reachable: {0}")]
-    Unreachable(String),
     /// No response before the deadline.
     #[error("peer did not answer in time")]
     TimedOut,
-    /// The peer rejected the message. The peer may be in another cluster, or may not have the raft
-    /// id that the message is addressed to. It may also have declined to bootstrap a cluster with
-    /// the sender.
-    #[error("peer refused the message: {0}")]
-    Refused(String),
+    /// The connection could not be established or was lost, or the peer rejected the message. After
+    /// a lost connection, the peer may have processed it.
+    #[error("{0}")]
+    Failed(String),
 }
 
 /// Carries messages to peers.
@@ -61,7 +56,7 @@ pub trait Transport: Send + Sync + 'static {
     ///
     /// # Errors
     /// See [`TransportError`]. An error from [`Raft::handle`](super::Raft::handle) on the peer is
-    /// reported as `Refused`.
+    /// reported as `Failed`.
     ///
     /// # Cancel safety
     /// The future must be safe to drop at any time. The peer may still process the message.

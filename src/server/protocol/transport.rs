@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use quorate_autojoin::bootstrap::SenderCluster;
-use quorate_base::types::RaftId;
+use quorate_base::types::{RaftId, chain};
 use quorate_raft::{Peer, Transport, TransportError};
 
 use tokio::sync::watch;
@@ -49,10 +49,10 @@ impl Transport for RpcTransport {
             }) = *self.sender.borrow()
             else {
                 let reason = "this server has no cluster id yet, or a recovery holds it".to_owned();
-                return Err(TransportError::Unreachable(reason));
+                return Err(TransportError::Failed(reason));
             };
             if let Err(too_old) = self.generations.check_version(to.rpc_addr) {
-                return Err(translate(too_old.into()));
+                return Err(TransportError::Failed(too_old.to_string()));
             }
             let is_small = payload.len() <= SMALL_BYTES_MAX;
             let pool = if is_small { &self.pool } else { &self.bulk };
@@ -68,7 +68,7 @@ impl Transport for RpcTransport {
                 .check_raft(target, &to.name, answer.generation)
             {
                 Ok(()) => Ok(answer.message),
-                Err(stale) => Err(TransportError::Refused(stale.to_string())),
+                Err(stale) => Err(TransportError::Failed(stale.to_string())),
             }
         }
         .boxed()
@@ -78,12 +78,7 @@ impl Transport for RpcTransport {
 fn translate(error: CallError) -> TransportError {
     match error {
         CallError::Rpc(RpcError::Deadline { .. }) => TransportError::TimedOut,
-        CallError::Rpc(RpcError::Refused { source, .. }) => TransportError::Refused(source.reason),
-        CallError::Rpc(RpcError::ClusterConflict { conflict, .. }) => {
-            TransportError::Refused(conflict.to_string())
-        }
-        CallError::Failed(error) => TransportError::Refused(error.to_string()),
-        other => TransportError::Unreachable(other.to_string()),
+        other => TransportError::Failed(chain(&other)),
     }
 }
 
