@@ -10,7 +10,6 @@ use quorate_base::tls::TlsError;
 use quorate_dns::DnsError;
 use quorate_gossip::{GossipError, KeyError};
 use quorate_raft::RaftError;
-use quorate_server::rpc::RpcError;
 
 /// Why an agent exited on its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,9 +35,6 @@ pub enum AgentError {
     /// Gossip cannot start.
     #[error(transparent)]
     Gossip(#[from] GossipError),
-    /// The server port cannot be opened.
-    #[error(transparent)]
-    Rpc(#[from] RpcError),
     /// A certificate, a key or a TLS setting cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -103,11 +99,21 @@ pub enum AgentError {
 
 impl AgentError {
     /// `purpose` follows the address in the message.
-    pub(crate) fn listen(addr: SocketAddr, purpose: &str, error: std::io::Error) -> Self {
+    fn listen(addr: SocketAddr, purpose: &str, error: std::io::Error) -> Self {
         Self::Listen {
             what: format!("{addr} for {purpose}"),
             source: why_not_bound(addr, error),
         }
+    }
+
+    /// `port_flag` is the flag that chooses the port.
+    pub(crate) fn listen_for_agents(
+        addr: SocketAddr,
+        port_flag: &str,
+        error: std::io::Error,
+    ) -> Self {
+        let purpose = format!("other agents, an address set by -bind and {port_flag}");
+        Self::listen(addr, &purpose, error)
     }
 
     pub(crate) fn listen_for_api(addr: SocketAddr, is_tls: bool, error: std::io::Error) -> Self {

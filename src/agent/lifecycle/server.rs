@@ -161,7 +161,8 @@ pub(crate) async fn open(config: &Config, base: &Base, rules: Rules) -> Result<S
     limits.follow_memory(base.host.memory());
     limits.drain = config.leave_drain_time;
     let identity = base.identity.clone();
-    let listener = Listener::bind(&*base.host, bind, identity, limits)?;
+    let listener = Listener::bind(&*base.host, bind, identity, limits)
+        .map_err(|error| AgentError::listen_for_agents(bind, "-server-port", error))?;
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
     let (acl, starting) = (config.acl.clone(), Starting::new(config, base.node_id));
     let now_ms = base.clock.wall_ms();
@@ -342,9 +343,21 @@ fn check_default_policy(dir: &DataDir, config: &AclConfig) -> Result<(), AgentEr
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::host::Real;
     use quorate_base::host::testing::Faulty;
+    use quorate_config::testing::dev_config;
 
     use super::*;
+    use crate::lifecycle::start::check_addresses;
+
+    #[tokio::test]
+    async fn port_in_use_suggests_flag() {
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = format!("--server-port={}", taken.local_addr().unwrap().port());
+        let config = dev_config(&[&port]);
+        let error = check_addresses(&Real, &config).unwrap_err();
+        assert!(error.to_string().contains("-server-port"), "{error}");
+    }
 
     #[tokio::test]
     async fn wipe_is_durable() {

@@ -494,14 +494,13 @@ async fn open_dir(host: &dyn Host, config: &Config) -> Result<DataDir, AgentErro
 
 /// Checks that the gossip and server ports can be bound, before anything is written to disk.
 pub(crate) fn check_addresses(host: &dyn Host, config: &Config) -> Result<(), AgentError> {
-    let listen = |addr: SocketAddr, setting: &str| {
-        let purpose = format!("other agents, an address set by {setting}");
+    let listen = |addr: SocketAddr, port_flag: &str| {
         let bound = host.listen(addr).map(drop);
-        bound.map_err(|error| AgentError::listen(addr, &purpose, error))
+        bound.map_err(|error| AgentError::listen_for_agents(addr, port_flag, error))
     };
-    listen(config.gossip_bind(), "-bind and -serf-lan-port")?;
+    listen(config.gossip_bind(), "-serf-lan-port")?;
     if config.mode == Mode::Server {
-        listen(config.server_bind(), "-bind and -server-port")?;
+        listen(config.server_bind(), "-server-port")?;
     }
     Ok(())
 }

@@ -18,27 +18,10 @@ pub enum Outcome {
     Answered,
 }
 
-/// A failure to complete a request or to bind the server port.
+/// A failure to complete a request.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RpcError {
-    /// The server port is already in use.
-    #[error(
-        "listen on {addr} for other agents: another process uses the address; stop it, or choose \
-         another port with -server-port (ports.server)"
-    )]
-    AddressInUse {
-        /// The address to bind.
-        addr: SocketAddr,
-    },
-    /// The server port cannot be opened, for a reason other than the address being in use.
-    #[error("listen on {addr} for other agents; the address is set by -bind and -server-port")]
-    Bind {
-        /// The address to bind.
-        addr: SocketAddr,
-        /// The I/O error.
-        source: Arc<io::Error>,
-    },
     /// The connection could not be established.
     #[error("connect to {addr}")]
     Unreachable {
@@ -115,9 +98,7 @@ impl RpcError {
     /// Whether the request may have run.
     pub const fn outcome(&self) -> Outcome {
         match self {
-            Self::AddressInUse { .. }
-            | Self::Bind { .. }
-            | Self::Unreachable { .. }
+            Self::Unreachable { .. }
             | Self::Hello { .. }
             | Self::Busy { .. }
             | Self::Large { .. } => Outcome::NotSent,

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::inbound::Inbound;
 use super::slots::{self, Handshakes, Slots};
-use super::{Caller, Certified, Dispatch, HelloError, Identity, Limits, Remote, RpcError, hello};
+use super::{Caller, Certified, Dispatch, HelloError, Identity, Limits, Remote, hello};
 
 /// Backoff after a failed accept. Such a failure usually means that file descriptors ran out. The
 /// backoff avoids a busy loop without noticeably delaying connections.
@@ -61,22 +61,15 @@ impl Listener {
     ///
     /// # Errors
     ///
-    /// [`RpcError::AddressInUse`], and [`RpcError::Bind`] for anything else.
+    /// The system's error, such as an address that is in use.
     pub fn bind(
         host: &dyn Host,
         addr: SocketAddr,
         identity: Identity,
         limits: Limits,
-    ) -> Result<Self, RpcError> {
-        let failed = |error: io::Error| match error.kind() {
-            io::ErrorKind::AddrInUse => RpcError::AddressInUse { addr },
-            _ => RpcError::Bind {
-                addr,
-                source: Arc::new(error),
-            },
-        };
+    ) -> io::Result<Self> {
         Ok(Self {
-            socket: host.listen(addr).map_err(failed)?,
+            socket: host.listen(addr)?,
             identity,
             limits,
             enrolments: None,

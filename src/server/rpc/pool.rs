@@ -119,8 +119,7 @@ impl Pool {
     ///
     /// # Errors
     ///
-    /// Any `RpcError` except `AddressInUse` and `Bind`; [`RpcError::outcome`] says whether the
-    /// request may have run.
+    /// [`RpcError::outcome`] says whether the request may have run.
     ///
     /// # Cancel safety
     ///

@@ -131,12 +131,11 @@ async fn dial_outlives_the_caller_that_began_it() {
 }
 
 #[tokio::test]
-async fn address_in_use_suggests_flag() {
+async fn address_in_use_is_error() {
     let first = Listener::bind(&Real, loopback(), agent(1, None).0, Limits::default()).unwrap();
     let error =
         Listener::bind(&Real, first.addr(), agent(2, None).0, Limits::default()).unwrap_err();
-    assert!(matches!(error, RpcError::AddressInUse { addr } if addr == first.addr()));
-    assert!(error.to_string().contains("-server-port"));
+    assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
 }
 
 #[tokio::test]
