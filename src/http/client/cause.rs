@@ -16,23 +16,9 @@ pub enum ClientError {
     /// A certificate file or server name cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The agent's address cannot be used.
-    #[error("agent address {address:?}: {why}")]
-    Address {
-        /// The given address.
-        address: String,
-        /// What is wrong with the address, and what to write instead.
-        why: &'static str,
-    },
-    /// A KV key cannot be expressed as a URL path.
-    #[error("key {path:?} cannot be sent: its URL would resolve to a different path")]
-    Path {
-        /// The path below the endpoint.
-        path: String,
-    },
-    /// The ACL token is not a valid HTTP header value.
-    #[error("the token contains a character that cannot be sent in a header")]
-    Token,
+    /// The agent's address, a key or the token cannot be put into a request.
+    #[error("{0}")]
+    Input(String),
     /// Sending the request or reading the response failed. The message matches Go's.
     #[error("{verb} \"{url}\": {why}")]
     Sent {

@@ -126,7 +126,7 @@ impl Client {
     /// Creates a client for the agent at an address; see [`Access::address`].
     ///
     /// # Errors
-    /// [`ClientError::Address`] for an invalid address.
+    /// [`ClientError::Input`] for an invalid address.
     pub fn new(address: Option<&str>, token: Option<Secret>) -> Result<Self, ClientError> {
         Self::with(Access {
             address: address.map(ToOwned::to_owned),
@@ -138,7 +138,7 @@ impl Client {
     /// Creates a client.
     ///
     /// # Errors
-    /// [`ClientError::Address`] for an invalid address, [`ClientError::Tls`] for a file that cannot
+    /// [`ClientError::Input`] for an invalid address, [`ClientError::Tls`] for a file that cannot
     /// be used.
     pub fn with(access: Access) -> Result<Self, ClientError> {
         let address = access.address.as_deref().unwrap_or(ADDRESS_DEFAULT);
@@ -277,8 +277,9 @@ impl Client {
 
     fn url(&self, endpoint: &str, rest: &str, params: &[(&str, &str)]) -> Result<Url, ClientError> {
         let path = format!("{endpoint}{}", encode_path(rest));
-        let wrong = || ClientError::Path {
-            path: rest.to_owned(),
+        let wrong = || {
+            let why = "its URL would resolve to a different path";
+            ClientError::Input(format!("key {rest:?} cannot be sent: {why}"))
         };
         let mut url = Url::parse(&format!("{}{path}", self.base)).map_err(|_not_a_url| wrong())?;
         // The URL parser resolves `.` and `..` segments. The resolved path would name a different
@@ -334,8 +335,9 @@ impl Client {
         let request = self.http.request(method, url.clone());
         let mut request = request.timeout(within).body(body);
         if let Some(token) = self.token.as_ref().map(Secret::expose) {
+            let why = "the token contains a character that cannot be sent in a header";
             let mut value = reqwest::header::HeaderValue::from_str(token)
-                .map_err(|_unprintable| ClientError::Token)?;
+                .map_err(|_unprintable| ClientError::Input(why.to_owned()))?;
             value.set_sensitive(true);
             request = request.header("X-Consul-Token", value);
         }

@@ -38,11 +38,8 @@ pub(super) fn parse_address(address: &str, wants_tls: bool) -> Result<Target, Cl
 
 const ADDRESS_HINT: &str = "use host:port, http://host:port, https://host:port or unix:///path";
 
-fn wrong(address: &str, why: &'static str) -> ClientError {
-    ClientError::Address {
-        address: address.to_owned(),
-        why,
-    }
+fn wrong(address: &str, why: &str) -> ClientError {
+    ClientError::Input(format!("agent address {address:?}: {why}"))
 }
 
 /// Formats the host and port of `url` as they appear in Go's error messages.

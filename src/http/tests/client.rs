@@ -154,7 +154,9 @@ fn invalid_address_is_explained() {
         ),
     ] {
         match Client::new(Some(address), None) {
-            Err(ClientError::Address { why: found, .. }) => assert_eq!(found, why, "{address}"),
+            Err(ClientError::Input(text)) => {
+                assert_eq!(text, format!("agent address {address:?}: {why}"));
+            }
             other => panic!("{address}: {other:?}"),
         }
     }
@@ -178,7 +180,7 @@ fn debug_output_hides_token() {
 fn dot_segments_are_encoded_or_rejected() {
     for key in [".", ".."] {
         assert!(
-            matches!(path_of("/v1/kv/", key), Err(ClientError::Path { .. })),
+            matches!(path_of("/v1/kv/", key), Err(ClientError::Input(_))),
             "{key}"
         );
     }
