@@ -438,6 +438,18 @@ impl Router {
         }
     }
 
+    /// How long the server that gets a request may take for it.
+    fn patience(&self, request: &Request, deadline: Instant) -> Duration {
+        let left = deadline.saturating_duration_since(Instant::now());
+        if request.is_change() {
+            // A change cannot be repeated, so allow for slow disks. By default this outlasts the
+            // leader's own wait for the commit.
+            left + self.hold / 2
+        } else {
+            left
+        }
+    }
+
     async fn send(
         &self,
         to: &SocketAddr,
@@ -457,12 +469,7 @@ impl Router {
         // its error is more informative than a local timeout. If that server may forward the
         // request, wait longer still, because the error has two hops to travel back.
         let slack = PAUSE_MAX * if is_last_hop { 1 } else { 3 };
-        let mut timeout = deadline.saturating_duration_since(Instant::now()) + slack;
-        if request.is_change() {
-            // A change cannot be repeated, so allow for slow disks. By default this outlasts the
-            // leader's own wait for the commit.
-            timeout += self.hold / 2;
-        }
+        let timeout = self.patience(request, deadline) + slack;
         let is_chunk = matches!(request, Request::Chunk { .. }) || request.is_bulk();
         let is_bulk = payload.len() > INLINE_BYTES_MAX || is_chunk;
         let pool = if is_bulk { &self.bulk } else { &self.pool };

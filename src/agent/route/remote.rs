@@ -109,8 +109,10 @@ impl Router {
         };
         series::CROSS_DC.count();
         let is_read = !request.is_change();
+        // Shorter than the wait of a client, which should hear of a failure.
+        let patience = self.patience(request, deadline) + PAUSE_MAX * 2;
         let answer = tokio::select! {
-            answer = pool.call(to, payload, self.patience(request, deadline)) => answer,
+            answer = pool.call(to, payload, patience) => answer,
             () = wan.lost(clusters.0, to), if is_read => return Attempt::Retry(NodeError::NoLeader),
             () = local.stopping().cancelled(), if is_read => {
                 return Attempt::Retry(NodeError::NoLeader);
@@ -120,16 +122,6 @@ impl Router {
             in_flight.answered(answer.len());
         }
         conclude(wan, name, to, request, answer)
-    }
-
-    /// Like the timeout of `send`, but shorter than the wait of a client, which should hear of a failure.
-    fn patience(&self, request: &Request, deadline: Instant) -> Duration {
-        let patience = deadline.saturating_duration_since(Instant::now()) + PAUSE_MAX * 2;
-        if request.is_change() {
-            patience + self.hold / 2
-        } else {
-            patience
-        }
     }
 
     /// Passes a request to a server of this cluster that still reaches the caller's datacenter.
@@ -167,8 +159,8 @@ impl Router {
             (WanRequest::Relay(relay), _) => self.relay(local, **relay, deadline).await,
             (_, Some(wan)) if wan.is_catching_up() => Attempt::Retry(NodeError::NoLeader),
             (WanRequest::List, Some(wan)) => Attempt::Answer(Response::Datacenters(wan.listed())),
-            (WanRequest::Failover(failover), Some(wan)) => {
-                match Box::pin(self.fail_over(local, wan, caller, failover)).await {
+            (WanRequest::Failover(failover), Some(_)) => {
+                match Box::pin(self.fail_over(local, caller, failover)).await {
                     Ok(found) => Attempt::Answer(Response::FailedOver(Box::new(found))),
                     Err(error) => classify(Response::Failed(error)),
                 }
@@ -205,7 +197,6 @@ impl Router {
     async fn fail_over(
         &self,
         local: &Local,
-        wan: &Datacenters,
         caller: &ApiCaller,
         failover: &Failover,
     ) -> Result<FailedOver, NodeError> {
@@ -228,8 +219,7 @@ impl Router {
             wait: Duration::ZERO,
             known_index: None,
         };
-        let others = wan.table(|table| table.listed());
-        let others: Vec<Datacenter> = others.into_iter().map(|it| it.name).collect();
+        let others: Vec<Datacenter> = self.linked().into_iter().map(|it| it.name).collect();
         let mut limited = None;
         for name in query.service.failover_order(&others) {
             found.count += 1;

@@ -125,10 +125,10 @@ pub(crate) async fn watch(router: Arc<Router>, warnings: Warnings) {
 
 /// Asks each linked datacenter, if this server leads.
 async fn ask_all(router: &Router) -> Vec<Answer> {
-    let leads = router.local().is_some_and(Local::is_leader);
-    let wan = router.datacenters().filter(|_| leads);
-    let listed = wan.map(|wan| wan.table(|table| table.listed()));
-    let asking = listed.into_iter().flatten().map(|it| async move {
+    if !router.local().is_some_and(Local::is_leader) {
+        return Vec::new();
+    }
+    let asking = router.linked().into_iter().map(|it| async move {
         let caller = ApiCaller::default().in_datacenter(it.name.as_str());
         let status = router.ask_for(caller, call::replication(Replication::Status));
         (it.name, status.await.ok())
