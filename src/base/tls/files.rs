@@ -23,24 +23,22 @@ pub(super) fn read(what: What, path: &Path) -> Result<Vec<u8>, TlsError> {
     let mut bytes = Vec::new();
     open_regular(path)
         .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-        .map_err(|error| TlsError::Read {
-            what,
-            path: path.to_owned(),
-            why: error.to_string(),
-        })?;
+        .map_err(|error| unreadable(what, path, &error))?;
     if u64::try_from(bytes.len()).is_ok_and(|len| len > FILE_BYTES_MAX) {
-        return Err(TlsError::Size {
-            what,
-            path: path.to_owned(),
-            max_bytes: FILE_BYTES_MAX,
-        });
+        let why = format!("is larger than {FILE_BYTES_MAX} bytes; check that it is the right file");
+        return Err(content(what, path, why));
     }
     Ok(bytes)
 }
 
-/// The error for a file with invalid content.
+fn unreadable(what: What, path: &Path, error: &io::Error) -> TlsError {
+    let why = format!("cannot be read: {error}; check that it exists and is readable by this user");
+    content(what, path, why)
+}
+
+/// The error for a file that cannot be used. `why` continues a sentence that names the file.
 pub(super) fn content(what: What, path: &Path, why: impl Into<String>) -> TlsError {
-    TlsError::Content {
+    TlsError::File {
         what,
         path: path.to_owned(),
         why: why.into(),
@@ -73,11 +71,7 @@ fn files(what: What, path: &Path) -> Result<Vec<PathBuf>, TlsError> {
         return Ok(vec![path.to_owned()]);
     }
     let entries = fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-    let entries = entries.map_err(|error| TlsError::Read {
-        what,
-        path: path.to_owned(),
-        why: error.to_string(),
-    })?;
+    let entries = entries.map_err(|error| unreadable(what, path, &error))?;
     let mut files: Vec<PathBuf> = entries.iter().map(fs::DirEntry::path).collect();
     files.retain(|file| file.is_file());
     files.sort();
