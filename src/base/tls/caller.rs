@@ -4,8 +4,6 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::client::WebPkiServerVerifier;
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 
@@ -34,16 +32,11 @@ impl Caller {
     /// # Errors
     /// The first file that cannot be used, or an invalid server name.
     pub fn config(&self) -> Result<ClientConfig, TlsError> {
-        let ring = Arc::new(crate::tls::ring());
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&ring))
+        let builder = ClientConfig::builder_with_provider(Arc::new(crate::tls::ring()))
             .with_safe_default_protocol_versions()
-            .map_err(|_none| TlsError::Missing("this build supports no TLS version"))?;
-        let builder = match self.verifier(ring)? {
-            Some(verifier) => builder
-                .dangerous()
-                .with_custom_certificate_verifier(Arc::new(verifier)),
-            None => builder.with_root_certificates(RootCertStore::empty()),
-        };
+            .map_err(|_none| TlsError::Missing("this build supports no TLS version"))?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(self.verifier()?));
         match (&self.cert_file, &self.key_file) {
             (Some(cert), Some(key)) => {
                 let chain = files::certificates("cert_file", cert)?;
@@ -60,11 +53,9 @@ impl Caller {
         }
     }
 
-    /// Returns `None` if nothing is configured and the machine trusts no certificate. That is no
-    /// error, because the caller may never use TLS.
-    fn verifier(&self, ring: Arc<CryptoProvider>) -> Result<Option<Verifier>, TlsError> {
+    fn verifier(&self) -> Result<Verifier, TlsError> {
         if self.skips_verify {
-            return Ok(Some(Verifier::AnyCertificate));
+            return Ok(Verifier::AnyCertificate);
         }
         let name = self.server_name.clone().map(ServerName::try_from);
         let name = name.transpose().map_err(|_no_name| {
@@ -74,18 +65,17 @@ impl Caller {
             Some(path) => (files::roots(path)?, files::trusted(path)?),
             None => system_roots(),
         };
-        if roots.is_empty() && self.ca.is_none() && name.is_none() {
-            return Ok(None);
+        // Without a name it is no error that nobody is trusted, because the caller may never use TLS.
+        if roots.is_empty() && name.is_some() {
+            return Err(TlsError::Missing(
+                "this machine has no trusted CA certificates; specify a CA file",
+            ));
         }
-        let chain = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), ring).build();
-        let chain = chain.map_err(|_no_roots| {
-            TlsError::Missing("this machine has no trusted CA certificates; specify a CA file")
-        })?;
-        Ok(Some(Verifier::SignedOrListed {
-            chain,
+        Ok(Verifier::SignedOrListed {
+            roots,
             listed,
             name,
-        }))
+        })
     }
 }
 
@@ -122,8 +112,7 @@ mod tests {
             params.not_after = date_time_ymd(2022, 1, 1);
             let cert = params.self_signed(&crate::tls::new_key().unwrap()).unwrap();
             std::fs::write(file.path(), cert.pem()).unwrap();
-            let ring = Arc::new(crate::tls::ring());
-            let verifier = caller.verifier(ring).unwrap().unwrap();
+            let verifier = caller.verifier().unwrap();
             let accepted = [2019, 2021, 2023].map(|year| {
                 let seconds = date_time_ymd(year, 1, 1).unix_timestamp().unsigned_abs();
                 let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));

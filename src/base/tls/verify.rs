@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{
-    WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,
-};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -27,7 +25,7 @@ pub(super) enum Verifier {
     /// `listed`. The exact match supports a common setup: the agent has a self-signed certificate,
     /// and clients use that certificate as their CA file.
     SignedOrListed {
-        chain: Arc<WebPkiServerVerifier>,
+        roots: RootCertStore,
         listed: Vec<CertificateDer<'static>>,
         /// The name to verify. Defaults to the host that was connected to.
         name: Option<ServerName<'static>>,
@@ -44,7 +42,7 @@ impl ServerCertVerifier for Verifier {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match self {
@@ -64,20 +62,19 @@ impl ServerCertVerifier for Verifier {
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
             }
             Self::SignedOrListed {
-                chain,
+                roots,
                 listed,
                 name,
             } => {
                 let name = name.as_ref().unwrap_or(server_name);
-                let verdict =
-                    chain.verify_server_cert(end_entity, intermediates, name, ocsp_response, now);
+                let verdict = verify_chain(end_entity, intermediates, roots, now);
                 let is_listed = listed.iter().any(|one| one.as_ref() == end_entity.as_ref());
                 // The user trusts the exact certificates in `listed`, so they need no valid issuer
                 // or CA flag. They must still be within their validity period. `webpki` reports
                 // only the first error it finds, but it checks the dates before the issuer and the
                 // CA flag. So ignoring those errors cannot hide an expired certificate.
                 if !is_listed || verdict.as_ref().is_err_and(is_out_of_date) {
-                    return verdict;
+                    verdict?;
                 }
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
             }
