@@ -6,20 +6,19 @@
 use std::fmt;
 use std::net::IpAddr;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType,
+    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, Issuer,
+    KeyPair, KeyUsagePurpose, NameConstraints, SanType,
 };
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{PrivateSec1KeyDer, UnixTime};
 
 use super::verify::verify_chain;
-use super::{TlsError, files};
+use super::{TlsError, files, node};
+use crate::host::{Host as _, Real};
 
-/// How far a certificate's validity is backdated, to allow for clock skew.
-const BACKDATED: Duration = Duration::from_mins(5);
 /// Maximum validity period, in days. Keeps the expiry year within the four digits that X.509
 /// allows.
 const DAYS_MAX: u32 = 36_500;
@@ -171,15 +170,8 @@ fn params(common_name: &str, days: u32) -> Result<CertificateParams, TlsError> {
             "{days} days is out of range; use 1 to {DAYS_MAX}"
         )));
     }
-    let mut params = CertificateParams::default();
-    params.distinguished_name = rcgen::DistinguishedName::new();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, common_name);
-    let now = SystemTime::now();
-    params.not_before = (now - BACKDATED).into();
-    params.not_after = (now + Duration::from_hours(24) * days).into();
-    Ok(params)
+    let lifetime = Duration::from_hours(24) * days;
+    Ok(node::params(common_name, Real.now_ms(), lifetime))
 }
 
 /// Parses a private key in PKCS 8 format. Also accepts a P-256 key in SEC 1 format, because

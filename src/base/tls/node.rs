@@ -250,7 +250,8 @@ impl PublicKeyData for NodeCertificate<'_> {
     }
 }
 
-fn params(common_name: &str, now_ms: u64, lifetime: Duration) -> CertificateParams {
+/// The name, the validity and the serial number of a new certificate.
+pub(super) fn params(common_name: &str, now_ms: u64, lifetime: Duration) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params
