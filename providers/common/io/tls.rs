@@ -60,7 +60,7 @@ impl Mode {
     deprecated,
     reason = "`ring` has no post-quantum key exchange, but the program has no second library for cryptography"
 )]
-pub(crate) fn ring() -> CryptoProvider {
+pub fn ring() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
