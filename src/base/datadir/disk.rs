@@ -178,6 +178,16 @@ pub(super) fn read(path: &Location) -> Result<Option<Vec<u8>>, DataDirError> {
     Ok(Some(bytes))
 }
 
+/// Refuses content that [`read`] would not read back.
+pub(super) fn check_size(path: &Path, len: usize) -> Result<(), DataDirError> {
+    if len <= BYTES_MAX {
+        return Ok(());
+    }
+    let why = format!("{len} bytes exceed the limit of {BYTES_MAX}");
+    let error = io::Error::new(io::ErrorKind::FileTooLarge, why);
+    Err(failed("write", path)(error))
+}
+
 /// Writes a file atomically: writes a temporary file, and renames it into place. If `is_synced`,
 /// the write is also durable: the file is synced before the rename, and the directory after it.
 pub(super) fn write(

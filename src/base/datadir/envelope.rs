@@ -6,33 +6,27 @@
 //! The checksum covers the version and the value. It detects torn writes and corruption, but not
 //! tampering.
 
+use std::io;
 use std::path::Path;
 
 use ring::digest::{Context, Digest, SHA256, SHA256_OUTPUT_LEN};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::DataDirError;
-use super::disk::BYTES_MAX;
+use super::{DataDirError, disk};
 
 /// The current format version.
 const FORMAT: u8 = 1;
 
 /// Serializes a value and prepends the format version and a checksum.
 pub(super) fn wrap<T: Serialize>(path: &Path, value: &T) -> Result<Vec<u8>, DataDirError> {
-    let unwritable = |why| DataDirError::Unwritable {
-        path: path.to_owned(),
-        why,
-    };
-    let value =
-        postcard::to_stdvec(value).map_err(|_kind| unwritable("the value cannot be serialized"))?;
+    let value = postcard::to_stdvec(value).map_err(io::Error::other);
+    let value = value.map_err(disk::failed("serialize", path))?;
     let mut bytes = Vec::with_capacity(1 + SHA256_OUTPUT_LEN + value.len());
     bytes.push(FORMAT);
     bytes.extend_from_slice(sum(FORMAT, &value).as_ref());
     bytes.extend_from_slice(&value);
-    if bytes.len() > BYTES_MAX {
-        return Err(unwritable("the value exceeds the size limit of a record"));
-    }
+    disk::check_size(path, bytes.len())?;
     Ok(bytes)
 }
 

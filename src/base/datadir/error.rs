@@ -86,14 +86,6 @@ pub enum DataDirError {
         /// The file's format version.
         format: u8,
     },
-    /// A value cannot be serialized, or is too large for a record.
-    #[error("write {}: {why}", path.display())]
-    Unwritable {
-        /// The record's file.
-        path: PathBuf,
-        /// What is wrong with the value.
-        why: &'static str,
-    },
     /// A raft log exists, but the `raft-id` file is missing. That file identifies the server that
     /// owns the log.
     #[error(

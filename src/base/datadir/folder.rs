@@ -70,15 +70,7 @@ impl DataDir {
             return Ok(());
         };
         let path = dir.join(folder);
-        if bytes.len() > disk::BYTES_MAX {
-            let why = format!(
-                "{} bytes exceed the limit of {}",
-                bytes.len(),
-                disk::BYTES_MAX
-            );
-            let error = io::Error::new(io::ErrorKind::FileTooLarge, why);
-            return Err(disk::failed("write", path.path().join(name))(error));
-        }
+        disk::check_size(&path.path().join(name), bytes.len())?;
         // A new folder is synced even if the file is not.
         let _timer = (is_synced || !path.is_dir()).then(|| self.sync_times().start());
         disk::create(&path)?;

@@ -303,8 +303,8 @@ impl DataDir {
     ///
     /// # Errors
     ///
-    /// [`DataDirError::Unwritable`] if the value cannot be serialized or is too large;
-    /// [`DataDirError::Io`], after which either the old record or the new one is there.
+    /// [`DataDirError::Io`], also if the value cannot be serialized or is too large. Afterwards
+    /// either the old record or the new one is there.
     pub fn store<T: Serialize>(&self, name: &str, value: &T) -> Result<(), DataDirError> {
         let file = record(name);
         let bytes = envelope::wrap(&self.backend.path_of(&file), value)?;

@@ -126,7 +126,7 @@ fn oversized_record_is_rejected() {
     let open = DataDir::open(Location::real(&dir)).unwrap();
     let large = vec![0_u8; disk::BYTES_MAX];
     let error = open.store("x", &large).unwrap_err();
-    assert!(matches!(error, DataDirError::Unwritable { .. }), "{error}");
+    assert!(error.to_string().contains("exceed the limit"), "{error}");
     fs::write(dir.join("x.record"), vec![1; disk::BYTES_MAX + 1]).unwrap();
     let error = open.load::<Vec<u8>>("x").unwrap_err();
     assert!(matches!(error, DataDirError::Damaged { .. }), "{error}");
