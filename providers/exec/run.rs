@@ -37,7 +37,7 @@ pub(super) const fn kind(error: &ExecError) -> Kind {
         ExecError::Deadline { .. } => Kind::Timeout,
         ExecError::TooLarge { .. } => Kind::Answer,
         ExecError::Unsafe { .. } => Kind::Denied,
-        ExecError::Failed { .. } | ExecError::Absent { .. } => Kind::Unavailable,
+        ExecError::Failed { .. } => Kind::Unavailable,
     }
 }
 

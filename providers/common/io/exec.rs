@@ -74,12 +74,6 @@ pub enum ExecError {
         /// The program, or its directory.
         path: String,
     },
-    /// There is no such program, or running programs is disabled.
-    #[error("no program {program}")]
-    Absent {
-        /// The program.
-        program: String,
-    },
 }
 
 /// Runs programs.
@@ -158,10 +152,11 @@ async fn run(
     stderr: &mut Vec<u8>,
 ) -> Result<Output, ExecError> {
     let program = command.argv.first().cloned().unwrap_or_default();
+    let bytes_max = command.output_bytes_max;
     let failed = |source: io::Error| {
         let program = program.clone();
-        if source.kind() == io::ErrorKind::NotFound {
-            return ExecError::Absent { program };
+        if source.kind() == io::ErrorKind::FileTooLarge {
+            return ExecError::TooLarge { program, bytes_max };
         }
         let source = Arc::new(source);
         ExecError::Failed { program, source }
@@ -187,7 +182,6 @@ async fn run(
         Ok(())
     };
     let mut group = Group { child };
-    let bytes_max = command.output_bytes_max;
     let ends = async {
         let mut stdout = Vec::new();
         tokio::try_join!(
@@ -198,17 +192,15 @@ async fn run(
         // Read the output before reaping the child. If reading fails or times out, the child's
         // process group must be killed. That is unsafe after reaping, because the pid may have been
         // reused.
-        let status = group.child.wait().await.map_err(Stop::Failed)?;
-        Ok(Output {
+        let status = group.child.wait().await?;
+        Ok::<_, io::Error>(Output {
             code: status.code(),
             stdout,
             stderr: std::mem::take(stderr),
         })
     };
     match tokio::time::timeout(command.deadline, ends).await {
-        Ok(Ok(output)) => Ok(output),
-        Ok(Err(Stop::TooLarge)) => Err(ExecError::TooLarge { program, bytes_max }),
-        Ok(Err(Stop::Failed(source))) => Err(failed(source)),
+        Ok(ended) => ended.map_err(failed),
         Err(_elapsed) => Err(ExecError::Deadline {
             program,
             deadline: command.deadline,
@@ -216,13 +208,8 @@ async fn run(
     }
 }
 
-/// Why reading a stream stopped early.
-enum Stop {
-    TooLarge,
-    Failed(io::Error),
-}
-
-/// Reads a child's stdout or stderr to the end. Fails as soon as the output exceeds `bytes_max`.
+/// Reads a child's stdout or stderr to the end. Fails with `FileTooLarge` as soon as the output
+/// exceeds `bytes_max`.
 ///
 /// Failing lets the caller stop at once. If this returned truncated output from one pipe, the
 /// caller would keep reading the other pipe, which the child may never close.
@@ -230,15 +217,15 @@ async fn bounded(
     from: Option<impl AsyncRead + Unpin>,
     bytes_max: usize,
     bytes: &mut Vec<u8>,
-) -> Result<(), Stop> {
+) -> io::Result<()> {
     let Some(from) = from else { return Ok(()) };
     let one_more = u64::try_from(bytes_max)
         .unwrap_or(u64::MAX)
         .saturating_add(1);
     let mut from = from.take(one_more);
-    from.read_to_end(bytes).await.map_err(Stop::Failed)?;
+    from.read_to_end(bytes).await?;
     if bytes.len() > bytes_max {
-        return Err(Stop::TooLarge);
+        return Err(io::ErrorKind::FileTooLarge.into());
     }
     Ok(())
 }
@@ -269,7 +256,8 @@ impl Exec for FakeExec {
     ) -> BoxFuture<'a, Result<Output, ExecError>> {
         let found = self.programs.get(&command.argv).cloned();
         let program = command.argv.into_iter().next().unwrap_or_default();
-        let found = found.ok_or(ExecError::Absent { program });
+        let source = Arc::new(io::Error::from(io::ErrorKind::NotFound));
+        let found = found.ok_or(ExecError::Failed { program, source });
         Box::pin(std::future::ready(found))
     }
 }
@@ -359,6 +347,6 @@ mod tests {
             ..shell("")
         };
         let error = run_real(absent).await;
-        assert!(matches!(error, Err(ExecError::Absent { .. })), "{error:?}");
+        assert!(matches!(error, Err(ExecError::Failed { .. })), "{error:?}");
     }
 }

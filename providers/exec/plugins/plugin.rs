@@ -164,11 +164,11 @@ impl Plugin {
         let output = std::thread::scope(|scope| scope.spawn(ask).join().ok().flatten());
         let output = output.ok_or_else(|| error(Kind::Internal))?;
         let output = output.map_err(|cause| match cause {
-            ExecError::Absent { .. } if !Path::new(&program).exists() => {
+            ExecError::Failed { .. } if matches!(Path::new(&program).try_exists(), Ok(false)) => {
                 error(Kind::Unavailable).with("cause", "it is a link to a missing file")
             }
             // The file exists, so the system has not found or recognised its interpreter.
-            ExecError::Absent { .. } | ExecError::Failed { .. } => error(Kind::Unavailable)
+            ExecError::Failed { .. } => error(Kind::Unavailable)
                 .with("hint", START_HINT)
                 .with_source(cause),
             ExecError::Deadline { .. } => with_last_line(error(Kind::Timeout), &stderr)
