@@ -186,11 +186,10 @@ impl Aws {
             None => aws_region(&io, source).await.map_err(|it| it.to_string())?,
         };
         let credentials = match (&self.key_id, &self.key) {
-            (Some(id), Some(key)) => Credentials {
-                access_key_id: id.clone(),
-                secret_access_key: key.expose().to_owned(),
-                token: self.session_token.as_ref().map(|it| it.expose().to_owned()),
-            },
+            (Some(id), Some(key)) => {
+                let token = self.session_token.as_ref().map(|it| it.expose().to_owned());
+                Credentials::new(id, key.expose(), token, None, "flags")
+            }
             _ => aws_credentials(&io, source, &region).await?,
         };
         let signer = Signer {

@@ -137,7 +137,7 @@ async fn of_aws(
     let region = aws_region(io, source).await.map_err(|it| it.to_string())?;
     let mut credentials = aws_credentials(io, source, &region).await?;
     // No rule admits an IAM user, whose key is usually there for discovery.
-    if credentials.token.is_none() && is_ec2_instance(io).await {
+    if credentials.session_token().is_none() && is_ec2_instance(io).await {
         let role = aws_credentials(io, AwsSource::InstanceRole, &region).await;
         credentials = role.unwrap_or(credentials);
     }
@@ -179,9 +179,7 @@ pub async fn aws_credentials(
 ) -> Result<Credentials, String> {
     let found = quorate_providers::internal::aws_credentials(io, source, region).await;
     let found = found.map_err(|error| error.to_string())?;
-    Ok(Credentials {
-        access_key_id: found.access_key_id,
-        secret_access_key: found.secret_access_key.reveal().to_owned(),
-        token: found.session_token.map(|it| it.reveal().to_owned()),
-    })
+    let (id, secret) = (found.access_key_id, found.secret_access_key);
+    let token = found.session_token.map(|it| it.reveal().to_owned());
+    Ok(Credentials::new(id, secret.reveal(), token, None, "found"))
 }

@@ -18,7 +18,8 @@ use std::fmt;
 
 use serde_json::Value;
 
-pub use aws::sign::{Credentials, Signer};
+pub use aws::sign::Signer;
+pub use aws_credential_types::Credentials;
 pub use azure::AzureProof;
 pub use claims::Claims;
 

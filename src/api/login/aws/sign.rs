@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::{Duration, UNIX_EPOCH};
 
+use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
 use base64::Engine as _;
@@ -19,13 +20,6 @@ use crate::login::{Claims, Failure, refused};
 
 const CALLER_IDENTITY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
 const UNSIGNABLE: &str = "the AWS credentials or the server id are not valid in an HTTP header";
-
-/// An access key.
-pub struct Credentials {
-    pub access_key_id: String,
-    pub secret_access_key: String,
-    pub token: Option<String>,
-}
 
 /// Signs requests for one identity.
 pub struct Signer {
@@ -119,9 +113,7 @@ impl Signer {
         headers.insert("content-type".to_owned(), [form.to_owned()]);
         let server_id = self.server_id.clone();
         headers.extend(server_id.map(|id| (SERVER_ID_HEADER.to_owned(), [id])));
-        let it = &self.credentials;
-        let (id, secret, token) = (&it.access_key_id, &it.secret_access_key, it.token.clone());
-        let identity = aws_credential_types::Credentials::new(id, secret, token, None, "").into();
+        let identity = self.credentials.clone().into();
         let params = SigningParams::builder()
             .identity(&identity)
             .region(region)

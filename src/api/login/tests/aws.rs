@@ -194,11 +194,7 @@ async fn refusal_names_a_wrong_clock_in_the_european_sovereign_cloud_too() {
         (now_ms, "status 403 "),
     ] {
         let signer = Signer {
-            credentials: Credentials {
-                access_key_id: "id".to_owned(),
-                secret_access_key: "secret".to_owned(),
-                token: None,
-            },
+            credentials: Credentials::new("id", "secret", None, None, ""),
             region: "eusc-de-east-1".to_owned(),
             sts_endpoint: None,
             server_id: None,
