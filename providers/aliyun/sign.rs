@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use data_encoding::HEXLOWER;
 use reqwest::Url;
 
-use crate::common::auth::{self, Signer, hmac_sha256, sha256};
+use crate::common::auth::{Signer, hmac_sha256, sha256};
 use crate::common::io::Request;
 use crate::common::machine::{Account, KeyPair};
 use crate::common::options::is_private;
@@ -50,7 +50,7 @@ impl Signer for Acs3 {
         // Replace the query string with its signed form. The two encodings may differ: a space can
         // be written as `+` or `%20`.
         request.url.set_query(Some(&query));
-        let host = auth::host(request);
+        let host = request.url.authority().to_owned();
         let (hash, date, nonce) = (sha256(&request.body), rfc3339(now), nonce());
         let mut headers = vec![
             ("host", host.as_str()),

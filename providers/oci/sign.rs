@@ -13,7 +13,7 @@ use ring::{digest, signature};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use crate::common::auth::{self, Signer};
+use crate::common::auth::Signer;
 use crate::common::io::Request;
 
 /// Signs requests with an RSA private key. `id` tells Oracle which key to verify them with.
@@ -44,7 +44,7 @@ impl Signer for Rsa {
                 "(request-target)",
                 format!("{method} {}{query}", url.path()),
             ),
-            ("host", auth::host(request)),
+            ("host", request.url.authority().to_owned()),
         ];
         if !request.body.is_empty() {
             let kind = request.headers.get(CONTENT_TYPE);

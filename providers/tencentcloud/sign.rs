@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use data_encoding::HEXLOWER;
 use reqwest::header::CONTENT_TYPE;
 
-use crate::common::auth::{self, Signer, hmac_sha256, sha256};
+use crate::common::auth::{Signer, hmac_sha256, sha256};
 use crate::common::io::Request;
 use crate::common::machine::{Account, KeyPair};
 use crate::common::time::rfc3339;
@@ -26,7 +26,7 @@ impl Signer for Tc3 {
     fn sign(&self, request: &mut Request, now: SystemTime) {
         let kind = request.headers.get(CONTENT_TYPE);
         let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
-        let host = auth::host(request);
+        let host = request.url.authority().to_owned();
         let Self(Account { pair, region }, action) = self;
         let auth_header = authorization(pair, [action.service, kind, &host], &request.body, now);
         let since = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
