@@ -6,7 +6,7 @@ use quorate_base::types::join_with;
 use quorate_http::{Client, ClientError, Got};
 use serde::{Deserialize, Serialize};
 
-use super::connect::{AgentOptions, ReadOptions};
+use super::connect::ReadOptions;
 use super::format::{Format, print_json};
 use super::kv::read_data;
 use super::table::columns;
@@ -38,9 +38,6 @@ pub(super) struct Datacenters {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 /// List the nodes
@@ -73,9 +70,6 @@ pub(super) struct Nodes {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 /// List the services
@@ -99,9 +93,6 @@ pub(super) struct Services {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 /// A node in the catalog. This type decodes entries of two API responses: the list of nodes, and
@@ -145,7 +136,7 @@ impl Catalog {
 
 impl Datacenters {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         let got = client
             .get("/v1/catalog/datacenters", "", &self.read.params())
             .await;
@@ -156,7 +147,7 @@ impl Datacenters {
 
 impl Nodes {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         let meta = with_colons(&self.node_meta);
         let filter = self.filter.as_deref().unwrap_or_default();
         let filter = read_data(filter, FILTER_BYTES_MAX, world)?;
@@ -205,7 +196,7 @@ impl Nodes {
 
 impl Services {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         let services = self.find(&client).await?;
         if self.format.is_json() {
             return print_json(&services, world);

@@ -119,6 +119,9 @@ pub(super) struct ServerOptions {
     /// Ignored by the commands that only the leader handles
     #[arg(long = "stale", hide = true)]
     _stale: bool,
+
+    #[command(flatten)]
+    pub(super) agent: AgentOptions,
 }
 
 impl ServerOptions {
@@ -140,6 +143,9 @@ pub(super) struct ReadOptions {
     /// Allow any server to respond, even without a leader; the result may be stale
     #[arg(long)]
     stale: bool,
+
+    #[command(flatten)]
+    pub(super) agent: AgentOptions,
 }
 
 impl ReadOptions {

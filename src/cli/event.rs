@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::connect::{AgentOptions, ServerOptions};
+use super::connect::ServerOptions;
 use super::{Failure, World};
 
 /// Send an event to the agents of the cluster
@@ -32,9 +32,6 @@ pub(super) struct Event {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Event {
@@ -51,7 +48,7 @@ impl Event {
             [payload] => payload.clone(),
             _ => return Err(Failure::misuse("Too many command line arguments.")),
         };
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         let mut params = self.server.params();
         params.extend(self.node.as_deref().map(|pattern| ("node", pattern)));
         params.extend(self.service.as_deref().map(|pattern| ("service", pattern)));

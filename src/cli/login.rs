@@ -12,7 +12,7 @@ use quorate_providers::internal::{AwsSource, aws_region, detect_cloud};
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
 
-use super::connect::{AgentOptions, ServerOptions};
+use super::connect::ServerOptions;
 use super::{Failure, World};
 
 /// Exchange a JWT or a cloud identity for an ACL token
@@ -45,9 +45,6 @@ pub(super) struct Login {
 
     #[command(flatten)]
     aws: Aws,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 
     #[command(flatten)]
     server: ServerOptions,
@@ -95,9 +92,6 @@ struct Aws {
 #[command(after_help = "Example:\n  quorate logout -token-file=token")]
 pub(super) struct Logout {
     #[command(flatten)]
-    agent: AgentOptions,
-
-    #[command(flatten)]
     server: ServerOptions,
 }
 
@@ -127,7 +121,7 @@ impl Login {
         let meta = meta.collect::<Option<BTreeMap<_, _>>>();
         let meta = meta.ok_or_else(|| Failure::misuse("-meta takes KEY=VALUE"))?;
         let body = json!({ "AuthMethod": method, "BearerToken": bearer, "Meta": meta });
-        let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        let (client, params) = (self.server.agent.client(&world.env)?, self.server.params());
         let sent = client.request(
             Method::POST,
             "/v1/acl/login",
@@ -210,7 +204,7 @@ impl Aws {
 
 impl Logout {
     pub(super) async fn run(self, world: &World) -> Result<(), Failure> {
-        let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        let (client, params) = (self.server.agent.client(&world.env)?, self.server.params());
         let sent = client.request(Method::POST, "/v1/acl/logout", "", &params, Bytes::new());
         sent.await
             .map_err(Failure::context("Error destroying token"))?;

@@ -9,7 +9,7 @@ use quorate_base::types::{Loose, is_same_field};
 use quorate_config as config;
 use serde_json::{Value, json};
 
-use super::connect::{AgentOptions, ServerOptions};
+use super::connect::ServerOptions;
 use super::{Failure, World};
 
 #[derive(Debug, clap::Subcommand)]
@@ -72,9 +72,6 @@ pub(super) struct Register {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 /// Deregister services from the agent
@@ -91,9 +88,6 @@ pub(super) struct Deregister {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Services {
@@ -123,7 +117,7 @@ impl Register {
             service
         });
         let services = definitions(from_flags, "-name", &self.files)?;
-        let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        let (client, params) = (self.server.agent.client(&world.env)?, self.server.params());
         for mut service in services {
             let name = field(&service, "Name").unwrap_or_default();
             add_warning_weight(&mut service);
@@ -141,7 +135,7 @@ impl Deregister {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let id = self.id.filter(|id| !id.is_empty());
         let services = definitions(id.map(|id| json!({"ID": id})), "-id", &self.files)?;
-        let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        let (client, params) = (self.server.agent.client(&world.env)?, self.server.params());
         for service in services {
             let id = field(&service, "ID")
                 .or_else(|| field(&service, "Name"))

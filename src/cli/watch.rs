@@ -9,7 +9,7 @@ use quorate_http::Client;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 
-use super::connect::{AgentOptions, ReadOptions};
+use super::connect::ReadOptions;
 use super::process::program_command;
 use super::{Failure, World};
 
@@ -80,9 +80,6 @@ pub(super) struct Watch {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Watch {
@@ -97,7 +94,7 @@ impl Watch {
                 Failure::new(why)
             }
         })?;
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         let mut seen = Seen::default();
         loop {
             super::acl_notes::print(&mut world.out);

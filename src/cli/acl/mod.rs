@@ -84,9 +84,6 @@ pub(super) struct Common {
     format: Format,
 
     #[command(flatten)]
-    agent: AgentOptions,
-
-    #[command(flatten)]
     server: ServerOptions,
 }
 

@@ -27,7 +27,7 @@ pub(super) struct Api<'a> {
 impl<'a> Api<'a> {
     pub(super) fn new(common: &'a Common, failed: &str, world: &World) -> Result<Self, Failure> {
         Ok(Self {
-            client: common.agent.client(&world.env)?,
+            client: common.server.agent.client(&world.env)?,
             params: common.server.params(),
             failed: failed.to_owned(),
         })

@@ -1,7 +1,7 @@
 //! `kv delete`.
 
 use super::{PATH, is_done, is_refusal, missing_key, one_key};
-use crate::cli::connect::{AgentOptions, ServerOptions};
+use crate::cli::connect::ServerOptions;
 use crate::cli::{Failure, World};
 
 /// Delete a key, or all keys below a prefix
@@ -30,9 +30,6 @@ pub(in crate::cli) struct Delete {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Delete {
@@ -40,7 +37,7 @@ impl Delete {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let key = one_key(&self.args)?;
         self.check(key)?;
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         let index = self.modify_index.to_string();
         let mut params = self.server.params();
         params.extend(self.cas.then_some(("cas", index.as_str())));

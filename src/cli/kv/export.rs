@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::entries::{Batches, Entry};
 use super::{PATH, one_key};
-use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::connect::ReadOptions;
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, World};
 
@@ -26,9 +26,6 @@ pub(in crate::cli) struct Export {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Export {
@@ -36,7 +33,7 @@ impl Export {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let failed = "Error querying Consul agent";
         let prefix = one_key(&self.args)?;
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         let mut params = self.read.params();
         params.extend([("recurse", ""), ("stream", "")]);
         let found = client.find_streamed(PATH, prefix, &params).await;

@@ -7,7 +7,7 @@ use quorate_http::Client;
 use serde::de::DeserializeOwned;
 
 use super::{PATH, missing_key, one_key};
-use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::connect::ReadOptions;
 use crate::cli::{Failure, World};
 
 /// Width of the field name column in `-detailed` output: the longest name plus six spaces.
@@ -50,9 +50,6 @@ pub(in crate::cli) struct Get {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Get {
@@ -63,7 +60,7 @@ impl Get {
         if key.is_empty() && !self.recurse && !self.keys {
             return Err(missing_key());
         }
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         if self.keys && !self.recurse {
             return self.print_keys(key, &client, world).await;
         }

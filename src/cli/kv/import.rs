@@ -15,7 +15,7 @@ use tempfile::SpooledTempFile;
 
 use super::entries::{self, Entry};
 use super::{PATH, without_slash};
-use crate::cli::connect::{AgentOptions, ServerOptions};
+use crate::cli::connect::ServerOptions;
 use crate::cli::out::Out;
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, World};
@@ -38,9 +38,6 @@ pub(in crate::cli) struct Import {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 /// A key as it is written.
@@ -60,7 +57,7 @@ impl Import {
         };
         let mut batches =
             entries::Batches::read(checked(data, world)?, 2 * entries::BATCH_BYTES_MAX);
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         while let Some(batch) = batches.next().await {
             let keys =
                 batch.and_then(|batch| batch.into_iter().map(|entry| self.key(entry)).collect());

@@ -4,7 +4,7 @@ use quorate_base::types::decode;
 use quorate_config::WRITE_BYTES_MAX;
 
 use super::{PATH, is_done, is_refusal, missing_key, read_data, too_many, without_slash};
-use crate::cli::connect::{AgentOptions, ServerOptions};
+use crate::cli::connect::ServerOptions;
 use crate::cli::{Failure, World};
 
 /// Write a key
@@ -53,9 +53,6 @@ pub(in crate::cli) struct Put {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Put {
@@ -85,7 +82,7 @@ impl Put {
             value = decode::base64(&String::from_utf8_lossy(&value))
                 .map_err(Failure::context("Error! Cannot base 64 decode data"))?;
         }
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         let (index, flags) = (self.modify_index.to_string(), self.flags.to_string());
         let mut params = self.server.params();
         params.extend(self.cas.then_some(("cas", index.as_str())));

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use self::child::Child;
 use self::contender::{Contender, LockError, RETRY};
-use super::connect::{AgentOptions, ServerOptions};
+use super::connect::ServerOptions;
 use super::process::{Interrupt, program_command};
 use super::{DONE, Failure, World};
 
@@ -76,9 +76,6 @@ pub(super) struct Lock {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Lock {
@@ -90,7 +87,7 @@ impl Lock {
         };
         let limit = usize::try_from(self.limit).ok().filter(|limit| *limit > 0);
         let limit = limit.ok_or_else(|| Failure::new("Lock holder limit must be positive"))?;
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         let mut interrupt = Interrupt::listen()?;
         let name = match self.name.as_deref().unwrap_or_default() {
             "" => format!("Consul lock for '{}' at '{prefix}'", program.join(" ")),

@@ -4,7 +4,7 @@ use quorate_http::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, Client, GoDuration,
 };
 
-use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
+use crate::cli::connect::{ReadOptions, ServerOptions};
 use crate::cli::format::Format;
 use crate::cli::out::sanitize_line;
 use crate::cli::{Failure, World};
@@ -20,16 +20,13 @@ pub(in crate::cli) struct GetConfig {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl GetConfig {
     /// Prints the autopilot configuration. The leader answers the query, unless `-stale` allows any
     /// server to answer.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         let config = fetch_config(&client, &self.read.params()).await?;
         self.format.print(&config, shown(&config), world)
     }
@@ -76,9 +73,6 @@ pub(in crate::cli) struct SetConfig {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl SetConfig {
@@ -86,7 +80,7 @@ impl SetConfig {
     /// changed the settings since the read.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let failed = "Error setting Autopilot configuration";
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         let mut params = self.server.params();
         let mut config = fetch_config(&client, &params).await?;
         self.change(&mut config);
@@ -142,15 +136,12 @@ pub(in crate::cli) struct State {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl State {
     /// Fetches the autopilot state from the leader, through the agent, and prints it.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         let path = "/v1/operator/autopilot/state";
         let state = client.get_json(path, &self.server.params()).await;
         let state: AutopilotStateJson =

@@ -8,7 +8,7 @@ use quorate_http::Client;
 use quorate_state::limits::quota::Thresholds;
 use serde_json::json;
 
-use crate::cli::connect::{AgentOptions, ServerOptions};
+use crate::cli::connect::ServerOptions;
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::with_head;
 use crate::cli::{Failure, World};
@@ -24,9 +24,6 @@ pub(in crate::cli) struct Show {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 /// Set the quota of the state, or limit the requests of one token or node
@@ -61,9 +58,6 @@ pub(in crate::cli) struct Set {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 /// The API takes 0 for `auto`.
@@ -91,7 +85,7 @@ impl Set {
                 "WriteRate": self.write_rate,
             }),
         };
-        let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        let (client, params) = (self.server.agent.client(&world.env)?, self.server.params());
         let before = match self.quota {
             Some(_) => fetch(&client, &params).await,
             None => None,
@@ -127,7 +121,7 @@ fn warn(report: &Report, world: &mut World) {
 
 impl Show {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         let report = client.get_json(LIMITS, &self.server.params()).await;
         let report: AgentReport = report.map_err(Failure::context("Error reading the limits"))?;
         if self.format.is_json() {

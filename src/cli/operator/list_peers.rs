@@ -2,7 +2,7 @@
 
 use quorate_http::{RaftConfigurationJson, RaftServerJson};
 
-use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::connect::ReadOptions;
 use crate::cli::format::Format;
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
@@ -16,16 +16,13 @@ pub(in crate::cli) struct ListPeers {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl ListPeers {
     /// Prints the raft peers as a table. The leader answers the query, unless `-stale` allows any
     /// server to answer.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         let path = "/v1/operator/raft/configuration";
         let failed = "Error getting peers: Failed to retrieve raft configuration";
         let configuration = client.get_json(path, &self.read.params()).await;

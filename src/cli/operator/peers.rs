@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::cli::connect::{AgentOptions, ServerOptions};
+use crate::cli::connect::ServerOptions;
 use crate::cli::{Failure, World};
 
 /// Remove a server from the raft configuration
@@ -25,9 +25,6 @@ pub(in crate::cli) struct RemovePeer {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl RemovePeer {
@@ -46,7 +43,7 @@ impl RemovePeer {
                 return Err(fail("cannot give both an address and id".to_owned()));
             }
         };
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         let mut params = self.server.params();
         params.push((named, &value));
         let response = client.delete("/v1/operator/raft/peer", "", &params).await;
@@ -67,15 +64,12 @@ pub(in crate::cli) struct TransferLeader {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl TransferLeader {
     /// Asks the leader, through the agent, to hand leadership to another server.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.server.agent.client(&world.env)?;
         let mut params = self.server.params();
         params.extend(self.id.as_deref().map(|id| ("id", id)));
         let path = "/v1/operator/raft/transfer-leader";

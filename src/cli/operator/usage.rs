@@ -6,7 +6,7 @@ use quorate_http::{Client, ClientError};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::connect::ReadOptions;
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::with_head;
 use crate::cli::{Failure, World};
@@ -32,9 +32,6 @@ pub(in crate::cli) struct Instances {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -58,7 +55,7 @@ impl Instances {
     /// Prints the usage counts. The leader answers the query, unless `-stale` allows any server to
     /// answer.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         let report = self.fetch(&client).await;
         let report = report.map_err(Failure::context("Error fetching usage"))?;
         if self.format.is_json() {

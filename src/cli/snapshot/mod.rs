@@ -11,7 +11,7 @@ use std::io::{BufRead as _, BufReader, Seek as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::connect::{AgentOptions, ServerOptions};
+use super::connect::ServerOptions;
 use super::progress::reporting;
 use super::{Failure, World};
 
@@ -60,15 +60,12 @@ pub(super) struct Restore {
 
     #[command(flatten)]
     server: ServerOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Restore {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let given = only(&self.files)?;
-        let (client, mut params) = (self.agent.client(&world.env)?, self.server.params());
+        let (client, mut params) = (self.server.agent.client(&world.env)?, self.server.params());
         let mut datacenter = params.first().map(|(_, name)| (*name).to_owned());
         if datacenter.is_none() && stored::location(given)?.is_some() {
             datacenter = Some(own_datacenter(&client).await?);

@@ -15,7 +15,7 @@ use serde_json::Value;
 use tempfile::NamedTempFile;
 
 use super::stored;
-use crate::cli::connect::{AgentOptions, ReadOptions};
+use crate::cli::connect::ReadOptions;
 use crate::cli::progress::reporting;
 use crate::cli::{Failure, World};
 
@@ -36,9 +36,6 @@ pub(in crate::cli) struct Save {
 
     #[command(flatten)]
     read: ReadOptions,
-
-    #[command(flatten)]
-    agent: AgentOptions,
 }
 
 impl Save {
@@ -53,7 +50,7 @@ impl Save {
                 "-append-filename accepts only version, dc, node and status",
             ));
         }
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         if let Some(location) = stored::location(given)? {
             return Box::pin(self.store(&client, &location, world)).await;
         }
@@ -71,7 +68,7 @@ impl Save {
     }
 
     async fn save_at_server(&self, world: &mut World) -> Result<(), Failure> {
-        let client = self.agent.client(&world.env)?;
+        let client = self.read.agent.client(&world.env)?;
         // Unlike an ordinary request, an upload has no time limit.
         let saving = async {
             let nothing = Some(io::BufReader::new(File::open("/dev/null")?));
