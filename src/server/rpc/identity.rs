@@ -1,6 +1,6 @@
 //! Identifies this agent to its RPC peers, and rejects peers from other clusters.
 //!
-//! If two agents have different cluster ids, they refuse to talk. Each of them counts the conflict,
+//! If two agents have different cluster ids, they refuse to talk. Each of them logs the conflict,
 //! and reports it with the names and ids involved. An agent that has no cluster id yet may talk to
 //! any agent.
 
@@ -86,16 +86,7 @@ pub struct Conflict {
     pub addr: SocketAddr,
 }
 
-/// Counts the connections and requests that failed because the peer is in a different cluster.
-#[derive(Debug, Clone, Default)]
-pub struct Conflicts {
-    /// The number of connections and requests rejected for a cluster conflict since startup.
-    pub count: u64,
-    /// The most recent conflict.
-    pub last: Option<Arc<Conflict>>,
-}
-
-/// This agent's identity on RPC connections. Clones share the count of cluster id conflicts.
+/// This agent's identity on RPC connections.
 #[derive(Debug, Clone)]
 pub struct Identity {
     node_id: NodeId,
@@ -103,7 +94,6 @@ pub struct Identity {
     datacenter: Datacenter,
     generation: u64,
     cluster: watch::Receiver<Option<ClusterId>>,
-    conflicts: Arc<watch::Sender<Conflicts>>,
     log: Arc<Mutex<LogLimiter<NodeId>>>,
     tls: Tls,
     pub(super) peers: Peers,
@@ -132,7 +122,6 @@ impl Identity {
             datacenter,
             generation: 0,
             cluster,
-            conflicts: Arc::new(watch::Sender::new(Conflicts::default())),
             log: Arc::default(),
             tls: Tls::default(),
             peers: Peers::Own,
@@ -166,12 +155,6 @@ impl Identity {
         &self.tls
     }
 
-    /// Returns a receiver that is notified whenever a connection or request fails because the peer
-    /// is in a different cluster.
-    pub fn conflicts(&self) -> watch::Receiver<Conflicts> {
-        self.conflicts.subscribe()
-    }
-
     /// The current cluster id.
     pub(super) fn cluster(&self) -> Option<ClusterId> {
         *self.cluster.borrow()
@@ -192,7 +175,7 @@ impl Identity {
     ///
     /// # Errors
     ///
-    /// The conflict, which has already been counted and logged.
+    /// The conflict, which has already been logged.
     pub(super) fn admit(
         &self,
         remote: &Remote,
@@ -205,7 +188,7 @@ impl Identity {
         }
     }
 
-    /// Counts and reports a conflict with a peer in a different cluster. This is called both when
+    /// Reports a conflict with a peer in a different cluster. This is called both when
     /// this agent refuses the peer and when the peer refuses this agent.
     pub(super) fn conflict(
         &self,
@@ -223,10 +206,6 @@ impl Identity {
                 ..remote.party.clone()
             },
             addr: remote.addr,
-        });
-        self.conflicts.send_modify(|conflicts| {
-            conflicts.count = conflicts.count.saturating_add(1);
-            conflicts.last = Some(Arc::clone(&conflict));
         });
         let refusal = Refusal {
             what: "refused an agent of another cluster",
@@ -284,16 +263,10 @@ mod tests {
     }
 
     #[test]
-    fn every_conflict_is_counted_and_names_both_sides() {
-        let identity = identity(Some(7));
-        let seen = identity.conflicts();
-        for _ in 0..2 {
-            assert!(identity.admit(&remote(), Some(ClusterId::new(8))).is_err());
-        }
-        let seen = seen.borrow();
-        assert_eq!(seen.count, 2);
+    fn conflict_names_both_sides() {
+        let refused = identity(Some(7)).admit(&remote(), Some(ClusterId::new(8)));
         assert_eq!(
-            seen.last.as_ref().unwrap().to_string(),
+            refused.unwrap_err().to_string(),
             "cluster-conflict: \
              s1 (00000000-0000-0000-0000-000000000001) of \
              cluster 00000000-0000-0000-0000-000000000007 met \

@@ -38,7 +38,7 @@ mod tests;
 
 pub use error::{Outcome, RpcError};
 pub use hello::HelloError;
-pub use identity::{Caller, Certified, Conflict, Conflicts, Identity, PeerIdentity, Remote};
+pub use identity::{Caller, Certified, Conflict, Identity, PeerIdentity, Remote};
 pub use limits::Limits;
 pub use listener::{Enrolments, Listener};
 pub use pool::Pool;

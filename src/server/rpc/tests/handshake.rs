@@ -3,10 +3,9 @@
 use super::*;
 
 #[tokio::test]
-async fn cluster_conflict_in_hello_is_reported_on_both_sides() {
+async fn cluster_conflict_in_hello_names_both_sides() {
     let (listening, _a) = agent(1, Some(7));
     let (calling, _b) = agent(2, Some(8));
-    let (there, here) = (listening.conflicts(), calling.conflicts());
     let served = serve(listening);
     let error = testing::pool(calling)
         .call(served.addr, bytes("x"), LONG)
@@ -21,10 +20,7 @@ async fn cluster_conflict_in_hello_is_reported_on_both_sides() {
             .map(|party| (party.name.to_string(), party.cluster.map(ClusterId::bits)))
     };
     let (one, two) = (("s1".to_owned(), Some(7)), ("s2".to_owned(), Some(8)));
-    assert_eq!(sides(&conflict), [two.clone(), one.clone()]);
-    assert_eq!(here.borrow().count, 1);
-    assert_eq!(there.borrow().count, 1);
-    assert_eq!(sides(there.borrow().last.as_ref().unwrap()), [one, two]);
+    assert_eq!(sides(&conflict), [two, one]);
     assert_eq!(served.script.begun.load(Ordering::SeqCst), 0);
 }
 
@@ -39,7 +35,6 @@ async fn caller_of_other_cluster_is_closed_after_hello() {
 async fn request_of_other_cluster_is_rejected_on_open_connection() {
     let (listening, _a) = agent(1, Some(7));
     let (calling, joins) = agent(2, None);
-    let (there, here) = (listening.conflicts(), calling.conflicts());
     let served = serve(listening);
     let pool = testing::pool(calling);
     pool.call(served.addr, bytes("x"), LONG).await.unwrap();
@@ -57,7 +52,6 @@ async fn request_of_other_cluster_is_rejected_on_open_connection() {
             + &served.addr.to_string()
     );
     assert_eq!(served.script.begun.load(Ordering::SeqCst), 1);
-    assert_eq!((here.borrow().count, there.borrow().count), (1, 1));
 }
 
 #[tokio::test]
