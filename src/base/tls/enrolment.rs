@@ -5,8 +5,8 @@ use std::sync::Arc;
 use ring::digest::{SHA256, digest};
 use rustls::client::Resumption;
 use rustls::{ClientConfig, ConnectionCommon, version};
-use tokio_rustls::TlsConnector;
 
+use super::stream::connect;
 use super::verify::Verifier;
 use super::{Fault, Tls};
 use crate::host::Stream;
@@ -77,11 +77,7 @@ impl Tls {
         config.resumption = Resumption::disabled();
         config.alpn_protocols = vec![PROTOCOL.to_vec(), MARK_FOR_0_8.to_vec()];
         let name = self.material.load().server_name.clone();
-        let name = name.ok_or_else(|| failed("the datacenter and domain make no host name"))?;
-        let stream = TlsConnector::from(Arc::new(config))
-            .connect(name, stream)
-            .await;
-        let stream = stream.map_err(|error| Fault::of_handshake(&error))?;
+        let stream = connect(Arc::new(config), name, stream).await?;
         let (_, session) = stream.get_ref();
         if session.alpn_protocol() != Some(PROTOCOL) {
             return Err(failed(

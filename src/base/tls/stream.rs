@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustls::ClientConfig;
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{Acceptor, ParsedCertificate};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
-use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector, client};
 
 use super::material::Material;
 use super::verify::Verifier;
@@ -49,6 +50,19 @@ pub enum Incoming {
     Enrolment(Channel),
 }
 
+/// The caller's side of a handshake. `name` is `None` if the settings make an invalid one.
+pub(super) async fn connect(
+    config: Arc<ClientConfig>,
+    name: Option<ServerName<'static>>,
+    stream: Stream,
+) -> Result<client::TlsStream<Stream>, Fault> {
+    let invalid = || Fault::Handshake("the datacenter and domain make no host name".to_owned());
+    let connecting = TlsConnector::from(config).connect(name.ok_or_else(invalid)?, stream);
+    connecting
+        .await
+        .map_err(|error| Fault::of_handshake(&error))
+}
+
 impl Tls {
     /// Starts TLS on an outgoing stream, if configured. Sets no timeout.
     ///
@@ -56,13 +70,11 @@ impl Tls {
     /// The handshake failed. A rejection of our certificate may only appear on the first read.
     pub async fn dial(&self, stream: Stream) -> Result<Stream, Fault> {
         let material = self.material.load_full();
-        let (Some(config), Some(name)) = (&material.client, &material.server_name) else {
+        let Some(config) = material.client.clone() else {
             return Ok(stream);
         };
-        let connector = TlsConnector::from(Arc::clone(config));
-        let encrypted = connector.connect(name.clone(), stream).await;
-        let encrypted = encrypted.map_err(|error| Fault::of_handshake(&error))?;
-        Ok(Box::new(encrypted))
+        let name = material.server_name.clone();
+        Ok(Box::new(connect(config, name, stream).await?))
     }
 
     /// Like [`Self::dial`], to a server of another datacenter. Without a name, its certificate may
@@ -76,17 +88,12 @@ impl Tls {
         let Some(mut config) = material.client.clone() else {
             return Ok(stream);
         };
-        let name = self.server_name_in(datacenter);
-        let name = ServerName::try_from(name).map_err(|_invalid| {
-            Fault::Handshake("the datacenter and domain make no host name".to_owned())
-        })?;
+        let name = ServerName::try_from(self.server_name_in(datacenter)).ok();
         if let (None, Some(roots)) = (datacenter, material.roots.clone()) {
             let mut dangerous = Arc::make_mut(&mut config).dangerous();
             dangerous.set_certificate_verifier(Arc::new(Verifier::AnyName(roots)));
         }
-        let encrypted = TlsConnector::from(config).connect(name, stream).await;
-        let encrypted = encrypted.map_err(|error| Fault::of_handshake(&error))?;
-        Ok(Box::new(encrypted))
+        Ok(Box::new(connect(config, name, stream).await?))
     }
 
     /// Performs the TLS handshake on an incoming connection. The caller must already have consumed

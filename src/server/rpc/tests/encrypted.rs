@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_base::tls::make::{Ca, CertificateParameters};
 use quorate_base::tls::{Settings, Tls};
+use quorate_base::types::chain;
 use tempfile::TempDir;
 
 use super::*;
@@ -93,6 +94,20 @@ async fn say(listening: &Settings, calling: &Settings) -> (String, String) {
     };
     let heard = tokio::time::timeout(LONG, heard).await.unwrap();
     (heard, told)
+}
+
+#[tokio::test]
+async fn invalid_server_name_is_no_reason_to_send_plaintext() {
+    let pki = Pki::new();
+    let settings = Settings {
+        server_name: "server.dc-.consul".to_owned(),
+        ..pki.strict(CLIENT)
+    };
+    let served = serve(agent(1, None).0);
+    let pool = testing::pool(encrypted(2, &settings).0);
+    let error = pool.call(served.addr, bytes("x"), LONG).await.unwrap_err();
+    assert!(chain(&error).contains("make no host name"), "{error:?}");
+    assert_eq!(served.script.begun.load(Ordering::SeqCst), 0);
 }
 
 #[tokio::test]
