@@ -152,6 +152,7 @@ def lose_two_volumes(site: Installation) -> None:
     site.run(f"kubectl exec quorate-0 -- {plan.rpartition('Run: ')[2]}")
     site.await_voters()
     site.check_data()
+    site.expected_warnings.add("writes-lost")
 
 
 def rotate(site: Installation) -> None:
