@@ -207,3 +207,42 @@ fn entry_stands_for_the_earlier_clusters_of_its_lineage_and_holds_their_clients(
     assert_eq!(follow, [Some(false), Some(false), Some(true)]);
     assert_eq!((held.latest(), held.names(OLD)), (Some(third), false));
 }
+
+#[test]
+fn full_record_takes_no_further_cluster_but_still_lets_its_clients_follow() {
+    let full = Predecessors::of_all((1..=70).map(ClusterId::new), false);
+    let (kept, further) = (ClusterId::new(64), ClusterId::new(65));
+    assert_eq!(full.len(), 64);
+    assert!(full.names(kept) && full.contains(kept) && !full.contains(further));
+    let merged = full.merged(&Predecessors::of_all([kept, further], true));
+    let follow = [kept, further].map(|id| merged.clients_follow(id));
+    assert_eq!(follow, [Some(true), None]);
+}
+
+/// What a server of the `own` cluster records of the successor's offer, which names these clusters.
+fn recorded(own: Option<ClusterId>, led: &[ClusterId], named: &[ClusterId]) -> Vec<ClusterId> {
+    let agent = Follower {
+        is_server: true,
+        cluster: own,
+        heard: CLUSTERS.into(),
+        led: led.iter().copied().collect(),
+    };
+    let offer = Offer {
+        cluster: Some(NEW),
+        has_leader: true,
+        predecessors: Predecessors::of_all(named.iter().copied(), true),
+    };
+    match consider(&agent, &offer) {
+        ReplacementDecision::Record(record) => record.clusters(),
+        follow @ ReplacementDecision::Follow(_) => panic!("{follow:?}"),
+    }
+}
+
+#[test]
+fn server_records_only_named_clusters_without_a_leader_and_never_the_successor_itself() {
+    for own in [Some(NEW), None] {
+        assert_eq!(recorded(own, &[], &[OLD]), [OLD]);
+        assert_eq!(recorded(own, &[OLD], &[OLD, OTHER]), [OTHER]);
+        assert_eq!(recorded(own, &[], &[OLD, NEW]), [OLD]);
+    }
+}
