@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::join::{self, Activity, SourceId};
-use quorate_autojoin::why::{Doing, Listing, LookupNotes, Source};
+use quorate_autojoin::why::{Listing, LookupNotes, Source};
 use quorate_base::types::Reason;
 use tokio::time::Instant;
 
@@ -95,17 +95,17 @@ impl SourceStatus {
     /// The state of the source now.
     pub(crate) fn now(&self) -> Source {
         let until = |at: Instant| at.saturating_duration_since(Instant::now());
-        let (doing, attempt) = doing(self.activity);
+        let busy_at = self.activity.running_attempt().and(self.busy_at);
+        let is_waiting = matches!(self.activity, Activity::Sleeping { .. });
         let mut source = Source {
             name: self.name.clone(),
-            doing,
-            attempt,
-            busy_for: (self.busy_at.filter(|_| doing.is_busy())).map(|at| at.elapsed()),
+            activity: self.activity,
+            busy_for: busy_at.map(|at| at.elapsed()),
             failure: self.failure,
             error: self.failure.map_or_default(|_| self.error.clone()),
             refused: self.last_join.refused.clone(),
             failed_ago: self.failure.and(self.failed_at).map(|at| at.elapsed()),
-            next_in: self.next_at.filter(|_| doing == Doing::Waiting).map(until),
+            next_in: self.next_at.filter(|_| is_waiting).map(until),
             listing: self
                 .listing
                 .clone()
@@ -186,15 +186,5 @@ impl SourceStatus {
         if self.is_partial {
             evidence.partial_sources.insert(self.name.clone());
         }
-    }
-}
-
-const fn doing(activity: Activity) -> (Doing, u32) {
-    match activity {
-        Activity::Idle => (Doing::Resting, 0),
-        Activity::Resolving { attempt } => (Doing::Resolving, attempt),
-        Activity::Joining { attempt } => (Doing::Joining, attempt),
-        Activity::Sleeping { attempt } => (Doing::Waiting, attempt),
-        Activity::Ended(_) => (Doing::Ended, 0),
     }
 }

@@ -95,8 +95,8 @@ const AFTERWARDS: &str = "After the repair, a reload (`systemctl reload quorate`
 
 /// Behind a NAT, only the end of the join shows which of the listed addresses is this server's.
 pub(super) fn is_busy(components: &Components) -> bool {
-    let sources = components.why.sources();
-    sources.iter().any(|source| source.doing.is_busy())
+    let mut sources = components.why.sources().into_iter();
+    sources.any(|source| source.activity.running_attempt().is_some())
 }
 
 pub(super) fn failed_lookups(components: &Components) -> Option<Warning> {

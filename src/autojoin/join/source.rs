@@ -36,6 +36,16 @@ pub enum Activity {
     Ended(Ended),
 }
 
+impl Activity {
+    /// The number of the attempt that is in progress.
+    pub const fn running_attempt(self) -> Option<u32> {
+        match self {
+            Self::Resolving { attempt } | Self::Joining { attempt } => Some(attempt),
+            Self::Idle | Self::Sleeping { .. } | Self::Ended(_) => None,
+        }
+    }
+}
+
 /// Why a source is not tried again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Ended {
@@ -176,10 +186,7 @@ impl Source {
     /// Whether this `retry_join` entry has a lookup or join running as a first attempt, rather than
     /// as a retry.
     pub(super) const fn is_on_first_attempt(&self) -> bool {
-        matches!(
-            self.activity,
-            Activity::Resolving { attempt: 1 } | Activity::Joining { attempt: 1 }
-        )
+        matches!(self.activity.running_attempt(), Some(1))
     }
 
     /// Whether a new lookup of this `retry_join` entry can start. False if an attempt is running or

@@ -28,6 +28,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use quorate_base::types::{NodeId, Reason};
+
+use crate::join::Activity;
 use serde::{Deserialize, Serialize};
 
 /// The remedy if a certificate is rejected for its dates.
@@ -123,10 +125,7 @@ pub struct Source {
     /// The source as configured, with secrets masked.
     pub name: String,
     /// What the source is doing.
-    pub doing: Doing,
-    /// How many times this `retry_join` entry has been tried. The count restarts whenever the agent
-    /// begins a new search for peers.
-    pub attempt: u32,
+    pub activity: Activity,
     /// How long the current attempt to join through this `retry_join` entry has been running. It is
     /// `None` between attempts.
     pub busy_for: Option<Duration>,
@@ -202,41 +201,6 @@ pub struct ServerWord {
     pub address: SocketAddr,
     /// The server's readiness status, or the error from requesting it.
     pub readiness: Result<Readiness, String>,
-}
-
-/// What a source is doing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doing {
-    /// The source is being queried for addresses.
-    Resolving,
-    /// The source's addresses are being tried.
-    Joining,
-    /// The source waits for its next attempt.
-    Waiting,
-    /// This `retry_join` entry is idle. Either other agents have already been found through it, or
-    /// it is not needed at the moment.
-    Resting,
-    /// The agent has stopped trying this `retry_join` entry. The entry stays unused until the agent
-    /// restarts or joins through another entry.
-    Ended,
-}
-
-impl Doing {
-    /// Whether an attempt is in progress.
-    pub const fn is_busy(self) -> bool {
-        matches!(self, Self::Resolving | Self::Joining)
-    }
-
-    /// The name of this state, as shown to operators.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Resolving => "resolving",
-            Self::Joining => "joining",
-            Self::Waiting => "waiting",
-            Self::Resting => "resting",
-            Self::Ended => "ended",
-        }
-    }
 }
 
 /// An address whose agent was reachable but refused the join.

@@ -5,8 +5,9 @@ use std::time::Duration;
 use quorate_base::types::{Reason, Warning, WarningCode};
 
 use super::{
-    BootstrapProgress, Doing, Finding, Gap, Listing, Problem, Readiness, Refused, Report, Source,
+    BootstrapProgress, Finding, Gap, Listing, Problem, Readiness, Refused, Report, Source,
 };
+use crate::join::Activity;
 
 /// Returns a sample readiness report. It describes a server that needs two more servers to
 /// bootstrap a cluster of three.
@@ -24,8 +25,7 @@ pub fn waiting() -> Report {
         is_live: true,
         sources: vec![Source {
             name: "192.0.2.2".to_owned(),
-            doing: Doing::Waiting,
-            attempt: 3,
+            activity: Activity::Sleeping { attempt: 3 },
             busy_for: None,
             failure: Some(Reason::KeyMismatch),
             error: "gossip key mismatch".to_owned(),

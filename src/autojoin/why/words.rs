@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use quorate_base::types::{ClusterId, Reason, short_list};
 
-use super::{Doing, Facts, Readiness, Refused, ServerReport, Source, Stall, Voter};
+use super::{Facts, Readiness, Refused, ServerReport, Source, Stall, Voter};
+use crate::join::Activity;
 
 /// The elapsed times that can appear in a message about a slow `retry_join` entry, longest first.
 /// The actual time is rounded down, so 13 s appears as "no answer for 10 s or more". The list stops
@@ -47,8 +48,8 @@ pub(super) fn with_silent_sources(mut readiness: Readiness, asked: &[&Source]) -
     let silent = asked.iter().filter(|source| step_of(source).is_some());
     let names: Vec<String> = silent.clone().map(|source| source.name.clone()).collect();
     // A source that is being joined has answered already.
-    let subject = |source: &&Source| match source.doing {
-        Doing::Joining => format!("the addresses of {}", source.name),
+    let subject = |source: &&Source| match source.activity {
+        Activity::Joining { .. } => format!("the addresses of {}", source.name),
         _ => source.name.clone(),
     };
     if let Some(least) = asked.iter().filter_map(|source| step_of(source)).min() {

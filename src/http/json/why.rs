@@ -2,6 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use quorate_autojoin::join::Activity;
 use quorate_autojoin::why::{
     BootstrapProgress, Finding, Listing, Problem, Refused, Report, ServerWord, Source,
 };
@@ -302,10 +303,17 @@ impl From<ServerWord> for ServerWhyJson {
 impl From<Source> for SourceJson {
     fn from(source: Source) -> Self {
         let code = source.failure.map(|reason| reason.code().to_owned());
+        let (doing, attempt) = match source.activity {
+            Activity::Idle => ("resting", 0),
+            Activity::Resolving { attempt } => ("resolving", attempt),
+            Activity::Joining { attempt } => ("joining", attempt),
+            Activity::Sleeping { attempt } => ("waiting", attempt),
+            Activity::Ended(_) => ("ended", 0),
+        };
         Self {
             source: source.name,
-            doing: source.doing.as_str().to_owned(),
-            attempt: source.attempt,
+            doing: doing.to_owned(),
+            attempt,
             busy_seconds: source.busy_for.map(|busy| rounded(busy.as_secs_f64())),
             code: code.unwrap_or_default(),
             error: source.error,

@@ -152,8 +152,7 @@ fn worst_failure(facts: &Facts, failures: &[Reason]) -> Option<Readiness> {
 }
 
 fn first_attempts(facts: &Facts) -> Vec<&Source> {
-    let is_first = |source: &&Source| {
-        source.doing.is_busy() && source.attempt <= 1 && source.failure.is_none()
-    };
+    let is_first =
+        |source: &&Source| source.activity.running_attempt() == Some(1) && source.failure.is_none();
     facts.sources.iter().filter(is_first).collect()
 }

@@ -86,8 +86,7 @@ fn source_failure_is_reason_only_if_nothing_else_is_missing() {
 /// A source whose first attempt has been running for `seconds`.
 fn asked(name: &str, seconds: u64) -> Source {
     Source {
-        doing: Doing::Resolving,
-        attempt: 1,
+        activity: Activity::Resolving { attempt: 1 },
         busy_for: Some(Duration::from_secs(seconds)),
         ..source(name, None)
     }
@@ -99,7 +98,7 @@ fn first_attempt_reports_looking() {
     facts.sources.push(asked("b", 1));
     check([(Reason::Looking, facts.clone())]);
     for source in &mut facts.sources {
-        source.attempt = 2;
+        source.activity = Activity::Resolving { attempt: 2 };
     }
     check([(Reason::OnlySelf, facts)]);
 }
@@ -121,7 +120,7 @@ fn hung_source_is_appended_to_other_failure() {
 fn source_is_not_blamed_for_silent_addresses() {
     let mut facts = failed(Reason::WaitingUnknownPeers, &[]);
     facts.sources = vec![Source {
-        doing: Doing::Joining,
+        activity: Activity::Joining { attempt: 1 },
         ..asked("a", 12)
     }];
     let line = decide(&facts).line;

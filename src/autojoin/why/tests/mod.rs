@@ -45,8 +45,7 @@ fn founding(reason: Reason, is_alone: bool) -> Facts {
 fn source(name: &str, failure: Option<Reason>) -> Source {
     Source {
         name: name.to_owned(),
-        doing: Doing::Waiting,
-        attempt: 2,
+        activity: Activity::Sleeping { attempt: 2 },
         busy_for: None,
         failure,
         error: String::new(),
