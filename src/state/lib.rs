@@ -64,7 +64,6 @@ pub use version::Version;
 
 use quorate_base::acl::Resource;
 use quorate_base::types::RaftId;
-use serde::{Deserialize, Serialize};
 
 use acl::{Acls, View};
 use catalog::lower;
@@ -75,42 +74,25 @@ use kv::Kv;
 ///
 /// Cloning is O(1), because clones share unchanged data. So every reader, snapshot and blocking
 /// query holds its own clone.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct State {
     kv: Kv,
     nodes: Nodes,
-    /// Serialized separately, see [`State::with_removals`].
-    #[serde(skip)]
     removals: Removals,
-    #[serde(skip)]
     autopilot: Autopilot,
-    #[serde(skip)]
     tables: Tables,
-    #[serde(skip)]
     acls: Acls,
-    #[serde(skip)]
     enrolment: enrolment::Enrolment,
-    #[serde(skip)]
     given_cas: enrolment::GivenCas,
-    #[serde(skip)]
     enrolled_ids: enrolment::EnrolledIds,
-    #[serde(skip)]
     granted: enrolment::Granted,
-    #[serde(skip)]
     contacts: enrolment::Contacts,
-    #[serde(skip)]
     ca_links: enrolment::CaLinks,
-    #[serde(skip)]
     groups: enrolment::Groups,
-    #[serde(skip)]
     namesakes: enrolment::Namesakes,
-    #[serde(skip)]
     server_chain: enrolment::ServerChain,
-    #[serde(skip)]
     prepared: prepared::Queries,
-    #[serde(skip)]
     limits: operator_limits::Limits,
-    #[serde(skip)]
     version: Option<Version>,
 }
 
@@ -244,7 +226,7 @@ impl State {
         }
     }
 
-    /// Attaches the list of removed servers to a deserialized `State`.
+    /// Replaces the list of removed servers.
     ///
     /// Snapshots store the list in a separate section.
     #[must_use]

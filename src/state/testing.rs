@@ -143,3 +143,21 @@ impl State {
         Self { autopilot, ..self }
     }
 }
+
+/// Reads the keys and the nodes, as in the first layout of a snapshot, so that tests can make samples
+/// of a state. All other tables stay empty.
+impl<'de> serde::Deserialize<'de> for State {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(serde::Deserialize)]
+        struct State {
+            kv: crate::Kv,
+            nodes: crate::Nodes,
+        }
+        let State { kv, nodes } = State::deserialize(deserializer)?;
+        Ok(Self {
+            kv,
+            nodes,
+            ..Self::default()
+        })
+    }
+}

@@ -249,11 +249,12 @@ mod tests {
     #[test]
     fn fixed_layouts_have_the_released_bytes() {
         for it in states() {
-            let snapshot = (&it, it.removals(), it.autopilot(), it.tables());
+            let core = (&it.kv, &it.nodes);
+            let snapshot = (core, it.removals(), it.autopilot(), it.tables());
             let snapshot = postcard::to_allocvec(&snapshot).unwrap();
             assert_eq!(encode(Layout::SNAPSHOTS[3], &it), snapshot);
             assert_eq!(Layout::SNAPSHOTS[3].read(&mut &snapshot[..]).unwrap(), it);
-            let backup = postcard::to_allocvec(&(&it, it.autopilot(), it.tables())).unwrap();
+            let backup = postcard::to_allocvec(&(core, it.autopilot(), it.tables())).unwrap();
             assert_eq!(encode(Layout::BACKUPS[0], &it), backup);
         }
     }

@@ -200,7 +200,7 @@ fn tombstone_pruning_never_lowers_index() {
         list_index(&state, "old/") > 13,
         "its tombstone was forgotten, not its index"
     );
-    let size = postcard::to_allocvec(&state).unwrap().len();
+    let size = postcard::to_allocvec(&state.kv).unwrap().len();
     assert!(size < kv::tombstones::TOMBSTONES_MAX * 8, "{size} bytes");
 }
 

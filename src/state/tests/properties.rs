@@ -270,7 +270,8 @@ proptest! {
         let (mut one, mut other) = (State::default(), State::default());
         for (at, (index, (command, _))) in (2..).zip(&history).enumerate() {
             if at == restored_at {
-                let whole = (&other, other.removals(), other.autopilot(), other.tables());
+                let core = (&other.kv, &other.nodes);
+                let whole = (core, other.removals(), other.autopilot(), other.tables());
                 let bytes = postcard::to_allocvec(&whole).unwrap();
                 let (state, removals, autopilot, tables): (State, Removals, Autopilot, Tables) =
                     postcard::from_bytes(&bytes).unwrap();
@@ -283,7 +284,8 @@ proptest! {
         }
         prop_assert_eq!(&one, &other);
         let bytes = |state: &State| {
-            postcard::to_allocvec(&(state, state.removals(), state.autopilot(), state.tables()))
+            let core = (&state.kv, &state.nodes);
+            postcard::to_allocvec(&(core, state.removals(), state.autopilot(), state.tables()))
         };
         prop_assert_eq!(bytes(&one), bytes(&other));
     }
