@@ -20,6 +20,8 @@ const FAILED: &str = "Error recovering";
 const FORMING_TIMEOUT: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+type Params<'a> = Vec<(&'a str, &'a str)>;
+
 /// Recover a cluster that has lost its quorum or all servers, or settle a fork
 ///
 /// Run this on a server. It finds out which case applies, prints a plan, and changes nothing. The
@@ -106,10 +108,10 @@ impl Recover {
         let file = self.from.as_deref().filter(|_| backup.is_none());
         let file = file.map(Path::new);
         file.map_or(Ok(()), verify)?;
-        let mut params = self.params(backup.as_deref());
+        let (flags, mut params) = self.choices(backup.as_deref());
         let Some(digest) = &self.digest else {
             let report = client.get_json(PATH, &params).await;
-            return self.show(report.map_err(Failure::context(FAILED))?, world);
+            return show(report.map_err(Failure::context(FAILED))?, &flags, world);
         };
         params.push(("apply", digest));
         let applied = client.put(PATH, "", &params, Bytes::new()).await;
@@ -123,45 +125,36 @@ impl Recover {
         }
     }
 
-    fn params<'a>(&'a self, backup: Option<&'a str>) -> Vec<(&'a str, &'a str)> {
-        let file = self.from.as_ref().map(|_| "file");
-        let params = [
-            backup.or(file).map(|from| ("from", from)),
-            self.empty.then_some(("from", "empty")),
-            self.keep.then_some(("from", "own")),
-            self.drill.then_some(("copy", "drill")),
-            self.moves.then_some(("copy", "move")),
-            self.cluster.as_deref().map(|id| ("cluster", id)),
-            self.force.then_some(("force", "")),
-        ];
-        params.into_iter().flatten().collect()
-    }
-
-    /// Prints the plan, and the command that applies it.
-    fn show(&self, report: RecoveryReport, world: &mut World) -> Result<(), Failure> {
-        if let Some(obstacle) = report.obstacle {
-            return Err(Failure::new(format!("{FAILED}: {obstacle}")));
-        }
-        world.out.lines(report.lines);
-        let Some(digest) = report.digest else {
-            return Ok(());
-        };
+    /// Each flag that chooses a plan, as the command line has it and as a query parameter.
+    fn choices<'a>(&'a self, backup: Option<&'a str>) -> (String, Params<'a>) {
+        let switch = |is_set: bool, flag, param| is_set.then(|| (format!(" -{flag}"), param));
         let from = self.from.as_deref();
         let from = from.and_then(|from| shlex::try_quote(from).ok());
-        let flags = [
-            from.map(|from| format!(" -from={from}")),
-            self.empty.then(|| " -empty".to_owned()),
-            self.keep.then(|| " -keep".to_owned()),
-            self.drill.then(|| " -drill".to_owned()),
-            self.moves.then(|| " -move".to_owned()),
-            self.cluster.as_ref().map(|id| format!(" -cluster={id}")),
-            self.force.then(|| " -force".to_owned()),
+        let (source, cluster) = (backup.unwrap_or("file"), self.cluster.as_deref());
+        let choices = [
+            from.map(|from| (format!(" -from={from}"), ("from", source))),
+            switch(self.empty, "empty", ("from", "empty")),
+            switch(self.keep, "keep", ("from", "own")),
+            switch(self.drill, "drill", ("copy", "drill")),
+            switch(self.moves, "move", ("copy", "move")),
+            cluster.map(|id| (format!(" -cluster={id}"), ("cluster", id))),
+            switch(self.force, "force", ("force", "")),
         ];
-        let flags: String = flags.into_iter().flatten().collect();
+        choices.into_iter().flatten().unzip()
+    }
+}
+
+/// Prints the plan, and the command that applies it.
+fn show(report: RecoveryReport, flags: &str, world: &mut World) -> Result<(), Failure> {
+    if let Some(obstacle) = report.obstacle {
+        return Err(Failure::new(format!("{FAILED}: {obstacle}")));
+    }
+    world.out.lines(report.lines);
+    if let Some(digest) = report.digest {
         let command = format!("quorate operator raft recover{flags} --apply {digest}");
         world.out.line(format!("Run: {command}"));
-        Ok(())
     }
+    Ok(())
 }
 
 /// The name of the backup that a URL points to.
