@@ -161,10 +161,10 @@ reasons! {
          certificate must be for `server.<datacenter>.consul`.";
     ClusterConflict, Refused, "cluster-conflict",
         "the others belong to another cluster",
-        "If this agent found them by mistake, correct `retry_join`. If it should join them, stop \
-         it, run `quorate reset`, and start it; none of its old data is carried over. If one \
-         cluster has replaced the other, run `quorate operator raft recover` on a server: a returning \
-         server then joins the successor, and a server of the successor lets the old clients in.";
+        "If this agent found them by mistake, correct `retry_join`. If one cluster has replaced the other, \
+         run `quorate operator raft recover` on a server: a returning server then joins the successor, \
+         and a server of the successor lets the old clients in. If this agent should join them for another \
+         reason, stop it, run `quorate reset`, and start it; none of its old data is carried over.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
         "Give each cluster its own tag, so that `retry_join` finds only one cluster. If this agent \
