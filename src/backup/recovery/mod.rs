@@ -292,7 +292,7 @@ impl Planner<'_> {
         // The successor replaces a later cluster too. Otherwise the two would be forks.
         let in_store = facts.manifest.as_ref().map(|manifest| &manifest.cluster);
         let given_up = self.latest(facts.strangers.iter().chain(in_store), member.cluster);
-        self.check_none_is_later(given_up.filter(|_| choice.source != Source::Own))?;
+        self.check_none_is_later(given_up)?;
         let survivors = member.servers.iter();
         let survivors = survivors
             .map(|server| (server.raft_id, server.position))
@@ -478,7 +478,7 @@ impl Planner<'_> {
     }
 
     fn check_none_is_later(&self, later: Option<ClusterId>) -> Result<(), Obstacle> {
-        let later = later.filter(|_| !self.choice.is_forced);
+        let later = later.filter(|_| !self.choice.is_forced && self.choice.source != Source::Own);
         later.map_or(Ok(()), |later| Err(Obstacle::Outdated(later)))
     }
 

@@ -310,7 +310,8 @@ fn later_cluster_and_existing_machines_need_force() {
 
     let mut facts = with_backup(serving(), 10);
     facts.manifest.as_mut().unwrap().rivals = [later].into();
-    assert_eq!(obstacle(&facts, Source::Own), Obstacle::Outdated(later));
+    assert_eq!(obstacle(&facts, Source::Newest), Obstacle::Outdated(later));
+    assert_eq!(succession(&facts, from(Source::Own)).old, later);
 }
 
 #[test]
