@@ -43,6 +43,7 @@ pub fn command_since(command: &Command) -> Version {
             | RestoreStep::Abort
             | RestoreStep::Append(_)
             | RestoreStep::Finish { .. } => V0_8,
+            RestoreStep::Skip(_) => V0_9,
         },
         Command::Acl(change) => match *change.0 {
             acl::Change::Create(_)

@@ -54,6 +54,8 @@ pub enum RestoreStep {
         /// The leader follows a primary datacenter, whose objects may have to stay.
         is_secondary: bool,
     },
+    /// Restores nothing, and only [skips the indexes](State::skip_lost_indexes) of this many clusters.
+    Skip(u64),
 }
 
 /// The bookkeeping for restoring backups. `upload` collects a backup's chunks as they arrive. The
@@ -310,6 +312,10 @@ impl State {
                 *slot = Some(Arc::new(Upload { id, chunks }));
             }
             (RestoreStep::Abort, _) => {}
+            (RestoreStep::Skip(clusters), _) => {
+                self.skip_lost_indexes(*clusters);
+                changes.is_restored = true;
+            }
             (_, None) => return Applied::Refused("another restore was started".to_owned()),
             (RestoreStep::Chunk(chunk) | RestoreStep::Append(chunk), Some(mut upload)) => {
                 Arc::make_mut(&mut upload).chunks.push(chunk.clone());
@@ -463,6 +469,16 @@ mod tests {
             1,
             RestoreStep::Chunk(tail.to_vec().into()),
         );
+    }
+
+    #[test]
+    fn skip_raises_every_index_and_keeps_the_data() {
+        let mut state = State::default();
+        set(&mut state, 5, "k", "kept");
+        assert_eq!(step(&mut state, 6, 0, RestoreStep::Skip(2)), Applied::Done);
+        assert_eq!(get(&state, "k"), (5 + 2 * INDEX_GAP, Some("kept".into())));
+        set(&mut state, 7, "k", "next");
+        assert_eq!(get(&state, "k").0, 7 + 2 * INDEX_GAP);
     }
 
     #[test]

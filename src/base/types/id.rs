@@ -90,16 +90,16 @@ impl ClusterId {
     /// Two unrelated clusters share a lineage by chance once in 10^12 pairs.
     const LINEAGE_BITS: u32 = 40;
     /// What the UUID's variant leaves of the lower half. It allows a succession each hour for 478 years.
-    const NUMBER_MAX: u128 = (1 << 22) - 1;
+    const NUMBER_MAX: u64 = (1 << 22) - 1;
 
     const fn lineage(self) -> u128 {
         self.0 & ((1 << Self::LINEAGE_BITS) - 1)
     }
 
     /// The position in the lineage. The first cluster has 0, as have all that version 0.8 created.
-    pub const fn number(self) -> u128 {
+    pub const fn number(self) -> u64 {
         if Uuid::from_u128(self.0).get_version_num() == 8 {
-            (self.0 >> Self::LINEAGE_BITS) & Self::NUMBER_MAX
+            (Uuid::from_u128(self.0).as_u64_pair().1 >> Self::LINEAGE_BITS) & Self::NUMBER_MAX
         } else {
             0
         }
@@ -108,7 +108,7 @@ impl ClusterId {
     /// Builds the id of this cluster's successor from 128 random bits.
     #[must_use]
     pub fn successor(self, random: u128) -> Self {
-        let number = (self.number() + 1).min(Self::NUMBER_MAX);
+        let number = u128::from((self.number() + 1).min(Self::NUMBER_MAX));
         let bits = (random >> 64 << 64) | (number << Self::LINEAGE_BITS) | self.lineage();
         let uuid = Builder::from_custom_bytes(bits.to_be_bytes()).into_uuid();
         Self(uuid.as_u128())

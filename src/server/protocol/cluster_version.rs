@@ -28,7 +28,7 @@ pub fn cluster_version(state: &State) -> Version {
 ///
 /// # Errors
 /// `TooOld`, with the servers that have to be upgraded first.
-pub(crate) fn check(command: &Command, raft: &Raft, gossip: &Gossip) -> Result<(), NodeError> {
+pub fn check(command: &Command, raft: &Raft, gossip: &Gossip) -> Result<(), NodeError> {
     let state = raft.shared_state();
     let backup = match command {
         Command::Restore {

@@ -171,6 +171,8 @@ pub enum SurvivorStep {
     Continue(Option<ClusterId>),
     /// Restart as a new server, and keep the data aside.
     GiveUp,
+    /// As the leader, go on above the indexes of this many clusters.
+    SkipIndexes(u64),
 }
 
 /// A server's gossip keys, and what tells how current they are.

@@ -43,6 +43,7 @@ const LOGS: &[(&str, WriteLog)] = &[
     ("revoked-nodes", revoked_nodes),
     ("reviewed-nodes", reviewed_nodes),
     ("groups", groups),
+    ("skipped-indexes", skipped_indexes),
 ];
 
 #[test]
@@ -524,6 +525,13 @@ fn secondary(log: &mut Log) {
         );
     }
     log.apply(acl::Change::SetPrimary(Primary::Own));
+}
+
+fn skipped_indexes(log: &mut Log) {
+    keys(log);
+    let step = RestoreStep::Skip(2);
+    log.apply(Command::Restore { id: 0, step });
+    log.apply(set("after", "1", None));
 }
 
 fn cluster_version(log: &mut Log) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Location;
-use quorate_base::types::ClusterId;
+use quorate_base::types::{ClusterId, INDEX_GAP};
 
 use super::backups::{explains, first_answer};
 use super::lost_quorum::{data, has_data, kill_with_one_behind, three_with_data};
@@ -13,6 +13,11 @@ use crate::support::{Agent, World, eventually, lead, quorate, ready, throughout,
 fn has_kept_its_data(world: &World, n: u8) -> bool {
     let mut entries = data(world, n).read_dir().unwrap();
     entries.any(|entry| entry.unwrap().path().join("raft/log").is_dir())
+}
+
+async fn index_at(agent: &Agent) -> u64 {
+    let index = agent.header("/v1/kv/k/0", "x-consul-index").await;
+    index.parse().unwrap()
 }
 
 async fn kill(servers: &mut [Agent]) {
@@ -96,6 +101,7 @@ async fn server_is_not_recovered_beside_a_fork_and_joins_it_as_advised() {
     ready(&newcomer).await;
     vote(&[&servers[0], &newcomer]).await;
     let given_up = servers[0].cluster_id().await;
+    let issued = index_at(&servers[0]).await;
     newcomer.kill().await;
     servers[0].kill().await;
 
@@ -109,6 +115,7 @@ async fn server_is_not_recovered_beside_a_fork_and_joins_it_as_advised() {
     assert!(refused.stderr.contains(&advice), "{refused:?}");
 
     world.recover(2, &advice).await;
+    assert!(index_at(&servers[1]).await > issued + INDEX_GAP / 2);
     world.recover(1, "").await;
     servers[0].holds("kept").await;
 }
@@ -126,12 +133,8 @@ async fn kept_server_replaces_the_successor_whose_client_it_meets() {
     for count in 0..50 {
         client.write("given-up", &count.to_string()).await;
     }
-    let index = async || {
-        let index = client.header("/v1/kv/k/0", "x-consul-index").await;
-        index.parse::<u64>().unwrap()
-    };
     client.write("k/0", "0").await;
-    let (given_up, issued) = (servers[0].cluster_id().await, index().await);
+    let (given_up, issued) = (servers[0].cluster_id().await, index_at(&client).await);
     servers[0].kill().await;
 
     servers[1].restart();
@@ -148,7 +151,7 @@ async fn kept_server_replaces_the_successor_whose_client_it_meets() {
     client.logged("following the successor").await;
     client.led().await;
     assert_eq!(client.read("late").await.0, 200);
-    assert!(index().await > issued);
+    assert!(index_at(&client).await > issued);
 
     servers[0].restart();
     let output = world.recover(1, "").await;

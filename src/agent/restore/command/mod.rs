@@ -14,15 +14,15 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_api::backups::RecoveryReport;
 use quorate_autojoin::bootstrap::Predecessors;
-use quorate_backup::recovery::{Choice, Data, Member, Plan, Succession, plan};
+use quorate_backup::recovery::{Choice, Data, Member, Plan, Succession, has_caught_up, plan};
 use quorate_base::log::warn;
-use quorate_base::types::{ClusterId, RaftId, chain};
+use quorate_base::types::{ClusterId, chain};
 use quorate_http::NodeError;
 use quorate_raft::Raft;
 use quorate_server::protocol::{SurvivorStep, call};
 use tokio::time::{Instant, sleep};
 
-use self::survey::Survey;
+use self::survey::{Recipient, Survey};
 use super::{SHARE_INTERVAL, TIMEOUT};
 use crate::components::Components;
 use crate::error::End;
@@ -125,7 +125,7 @@ impl Command<'_> {
             // The others rejoin once they meet its cluster, also if this server fails now.
             Some(best) if succession.data == Data::Disk => {
                 let step = SurvivorStep::Continue(succession.others.first().copied());
-                self.tell(survey, *best, step).await
+                self.tell(*best, step).await
             }
             _ => {
                 // Until its restart this server has the old cluster, and would take the record for done.
@@ -168,7 +168,7 @@ impl Command<'_> {
     /// a second command has continued from the best.
     async fn tell_all(&self, survey: &Survey, step: SurvivorStep) -> Result<(), NodeError> {
         for server in survey.best_first() {
-            self.tell(survey, server, step).await?;
+            self.tell(server, step).await?;
         }
         Ok(())
     }
@@ -176,19 +176,19 @@ impl Command<'_> {
     /// This server comes last, because it restarts.
     async fn give_up(&self, survey: &Survey) -> Result<(), NodeError> {
         let (own, mut servers) = (self.raft.status().id, survey.best_first());
-        servers.sort_by_key(|server| *server == own);
+        servers.sort_by_key(|(server, _)| *server == own);
         for server in servers {
-            self.tell(survey, server, SurvivorStep::GiveUp).await?;
+            self.tell(server, SurvivorStep::GiveUp).await?;
         }
         Ok(())
     }
 
-    async fn tell(&self, survey: &Survey, to: RaftId, step: SurvivorStep) -> Result<(), NodeError> {
-        let Some(addr) = survey.addresses.get(&to) else {
+    async fn tell(&self, (to, addr): Recipient, step: SurvivorStep) -> Result<(), NodeError> {
+        let Some(addr) = addr.filter(|_| to != self.raft.status().id) else {
             return self.components.take_survivor_step(to, step).await;
         };
         let pool = self.components.router.pool();
-        let told = call::survivor_step(to, step).send(pool, *addr, survey::ANSWER_TIMEOUT);
+        let told = call::survivor_step(to, step).send(pool, addr, survey::ANSWER_TIMEOUT);
         told.await.map_err(|error| {
             NodeError::Failed(format!(
                 "the server at {addr} has not confirmed its step: {}. Run the command again without \
@@ -196,6 +196,27 @@ impl Command<'_> {
                 chain(&error)
             ))
         })
+    }
+
+    /// Lets the cluster go on above the indexes that its future clients have seen. They have seen higher
+    /// ones in a later cluster or a fork, and after a snapshot that was restored for them.
+    async fn skip_indexes(&self, succession: &Succession) -> Result<(), NodeError> {
+        let membership = &self.components.membership;
+        let (Some(own), Data::Disk) = (membership.cluster(), succession.data) else {
+            return Ok(());
+        };
+        let known = membership.predecessors();
+        let is_ahead = |lost: &&ClusterId| match known.clients_follow(**lost) {
+            Some(have_followed) => !have_followed,
+            None => has_caught_up(**lost, own),
+        };
+        let lost = succession.others.iter().chain([&succession.old]);
+        let Some(number) = lost.filter(is_ahead).map(|lost| lost.number()).max() else {
+            return Ok(());
+        };
+        let (leader, peer) = self.raft.status().leader.ok_or(NodeError::NoLeader)?;
+        let step = SurvivorStep::SkipIndexes(number + 1);
+        self.tell((leader, Some(peer.rpc_addr)), step).await
     }
 
     /// Stores the succession. Unless it `is_due_now`, only the next start goes on with it.
@@ -268,6 +289,7 @@ impl Command<'_> {
             backups,
             ..
         } = self.components;
+        self.skip_indexes(succession).await?;
         // The store's driver records `old` once it has taken over, or has restored the backup.
         let awaits_store = matches!(succession.data, Data::Backup(_))
             || backups.may_be_replaced()

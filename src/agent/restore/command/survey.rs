@@ -38,6 +38,9 @@ pub(super) struct Survey {
     pub(super) backup_age: Option<Duration>,
 }
 
+/// A server, and its address unless it is this one.
+pub(super) type Recipient = (RaftId, Option<SocketAddr>);
+
 /// A server that has answered.
 pub(super) struct Contact {
     pub(super) addr: SocketAddr,
@@ -46,13 +49,15 @@ pub(super) struct Contact {
 
 impl Survey {
     /// The servers of this cluster that have answered.
-    pub(super) fn best_first(&self) -> Vec<RaftId> {
+    pub(super) fn best_first(&self) -> Vec<Recipient> {
         let Some(member) = &self.facts.member else {
             return Vec::new();
         };
         let best = member.best().map(|best| best.raft_id);
-        let mut all: Vec<_> = member.servers.iter().map(|one| one.raft_id).collect();
-        all.sort_by_key(|server| Some(*server) != best);
+        let ids = member.servers.iter().map(|one| one.raft_id);
+        let locate = |id| (id, self.addresses.get(&id).copied());
+        let mut all: Vec<_> = ids.map(locate).collect();
+        all.sort_by_key(|(server, _)| Some(*server) != best);
         all
     }
 }

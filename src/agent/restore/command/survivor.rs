@@ -12,8 +12,9 @@ use quorate_base::types::duration::millis;
 use quorate_base::types::{ClusterId, RaftId, Warning, WarningCode};
 use quorate_http::NodeError;
 use quorate_raft::Raft;
-use quorate_server::protocol::{SurvivorStep, call};
+use quorate_server::protocol::{SurvivorStep, call, cluster_version};
 use quorate_server::serve::backups::upload::position;
+use quorate_state::{Command, RestoreStep};
 
 use super::super::TIMEOUT;
 use super::super::role::last_state;
@@ -87,6 +88,7 @@ impl Components {
         let Some((server, cluster)) = server.zip(self.membership.cluster()) else {
             return invalid("another server has taken this one's place");
         };
+        let raft = &server.raft;
         // The lock keeps a second command from releasing a server that is about to continue.
         let mut ledger_store = server.bootstrap.lock_ledger().await;
         if self.dir.work(Intent::load).await.map_err(failed)?.is_some() {
@@ -102,7 +104,7 @@ impl Components {
                 self.warn(WarningCode::RestoreWaiting, None);
             }
             SurvivorStep::Continue(later) => {
-                let status = server.raft.status();
+                let status = raft.status();
                 let may_continue = self.dir.path().is_some() && server.bootstrap.is_held();
                 let Some(own) = status.peer(to).filter(|_| may_continue) else {
                     return invalid("this server is not held, or has no data directory");
@@ -124,10 +126,14 @@ impl Components {
                 warn!(target: "agent", cluster_id = %cluster, "restarting to continue the cluster from this server's data");
                 let _already_ending = self.end.try_send(End::Restart);
             }
-            SurvivorStep::GiveUp => self
-                .give_up_data(cluster, &server.raft)
-                .await
-                .map_err(failed)?,
+            SurvivorStep::GiveUp => self.give_up_data(cluster, raft).await.map_err(failed)?,
+            SurvivorStep::SkipIndexes(clusters) => {
+                drop(ledger_store);
+                let step = RestoreStep::Skip(clusters);
+                let command = Command::Restore { id: 0, step };
+                cluster_version::check(&command, raft, &self.gossip)?;
+                raft.write(command).await.map_err(failed)?;
+            }
         }
         Ok(())
     }

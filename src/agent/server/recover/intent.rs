@@ -83,8 +83,7 @@ impl Intent {
             dir.store(CONTINUATION, &continuation)?;
         }
         dir.store(cluster_id::RECORD, &self.to)?;
-        let successions = self.to.number().saturating_sub(self.from.number());
-        let lost_clusters = u64::try_from(successions).unwrap_or(u64::MAX).max(1);
+        let lost_clusters = self.to.number().saturating_sub(self.from.number()).max(1);
         offline::write_snapshot(path, raft_id, &self.peers, self.upto, lost_clusters)?;
         offline::drop_covered(path, raft_id)?;
         if self.is_from_file {

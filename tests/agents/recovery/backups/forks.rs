@@ -98,6 +98,11 @@ async fn replaced_cluster_stops_serving_until_one_command_brings_it_back() {
     first_answer(&successor, "k").await;
     back_up(&successor, "k", "of the successor").await;
     let successor_id = successor.cluster_id().await;
+    let index = async |server: &Agent| {
+        let index = server.header("/v1/kv/k", "x-consul-index").await;
+        index.parse::<u64>().unwrap()
+    };
+    let issued = index(&successor).await;
 
     let old = site.server(1);
     explains(&old, &["has replaced this cluster", &successor_id, RECOVER]).await;
@@ -106,6 +111,7 @@ async fn replaced_cluster_stops_serving_until_one_command_brings_it_back() {
     successor.kill().await;
     site.world.recover(1, "-keep").await;
     assert_eq!(first_answer(&old, "k").await, "kept");
+    assert!(index(&old).await > issued);
     successor.restart();
     explains(&successor, &["has replaced this cluster", &id]).await;
 }
