@@ -224,16 +224,22 @@ def uninstall(site: Installation) -> None:
     assert not site.run("kubectl get pods,pvc -l app.kubernetes.io/name=quorate -o name")
 
 
-def upgrade_image(_production: Installation) -> None:
-    site = Installation("old-image")
+def upgrade_chart(_production: Installation) -> None:
+    site = Installation("old-chart")
+    site.run(f"rm config; git -C '{ROOT}' archive {RELEASED_COMMIT} config/helm | tar -x")
     site.follow("Install", "secure-join init")
     site.set_values(f"global:\n  image: {RELEASED_IMAGE}")
+    site.enable_clients()
     site.apply()
     site.await_voters()
-    with site.writing():
+    site.await_client()
+    with site.writing(), site.writing(service="quorate-client"):
+        site.run(f"rm -r config; ln -s '{ROOT}/config'")
         site.set_values(f"global:\n  image: {IMAGE}")
         site.apply()
         site.await_voters()
+        site.await_client()
+    wait_until("the cluster has the new version", lambda: "cluster_version = 0.9" in site.run("quorate info"))
     check_warnings(site)
     uninstall(site)
 
@@ -276,7 +282,7 @@ def take_over(_production: Installation) -> None:
 
 
 # These make an installation of their own.
-SEPARATE: list[Callable[[Installation], None]] = [expose_unprotected, join_machines, take_over, upgrade_image, upgrade_manifest]
+SEPARATE: list[Callable[[Installation], None]] = [expose_unprotected, join_machines, take_over, upgrade_chart, upgrade_manifest]
 STEPS: list[Callable[[Installation], None]] = [
     rollout,
     mistakes,

@@ -7,11 +7,12 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, mkdtemp
 
 from hosts import Card, Failed, Host, Network, outside, until
 from pages import ROOT, block, check, inline
 
+RELEASED = (ROOT / "tests/released/commit").read_text().strip()
 NAMES = ("server-1", "server-2", "server-3", "web-1")
 SERVER_SETUP = block("deploy.md", "setup -server").strip()
 ADMIT = block("deploy.md", "secure-join admit").strip()
@@ -26,7 +27,7 @@ BUILT = TemporaryDirectory(prefix="quorate-packages-")
 
 @cache
 def stripped(program: Path) -> Path:
-    copy = Path(BUILT.name) / "quorate"
+    copy = Path(mkdtemp(dir=BUILT.name)) / "quorate"
     outside("strip", "-o", copy, program)
     return copy
 
@@ -35,8 +36,26 @@ def stripped(program: Path) -> Path:
 def package_of(program: Path, checkout: Path = ROOT) -> Path:
     # Compressing a debug build would take minutes.
     variables = os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"}
-    command: list[Path | str] = [checkout / "config/debian/build", program, BUILT.name]
+    command: list[Path | str] = [checkout / "config/debian/build", program, mkdtemp(dir=BUILT.name)]
     return Path(subprocess.check_output(command, env=variables, text=True).strip())
+
+
+@cache
+def released_checkout() -> Path:
+    checkout = Path(mkdtemp(dir=BUILT.name))
+    subprocess.run(["tar", "-xC", checkout], input=subprocess.check_output(["git", "-C", ROOT, "archive", RELEASED]), check=True)
+    return checkout
+
+
+def released_program(*options: str) -> Path:
+    """The options are those of tests/released/build, which may have to download, so call this outside a `Network`."""
+    named = None if options else os.environ.get("QUORATE_RELEASED")
+    return stripped(Path(named or outside(ROOT / "tests/released/build", *options)))
+
+
+def released_package(*options: str) -> Path:
+    """Packs the released program with the scripts of its own commit."""
+    return package_of(released_program(*options), released_checkout())
 
 
 class Fleet:
@@ -45,12 +64,13 @@ class Fleet:
     def __init__(self, network: Network, program: Path, packaged: bool) -> None:
         self.network = network
         self.program = stripped(program)
-        self.packaged = packaged
+        # What a new machine installs.
+        self.package = package_of(self.program) if packaged else None
 
     def boot(self, name: str, address: str, *cards: Card, files: Mapping[str, str] | None = None) -> Host:
         host = self.network.boot(name, address, *cards, files=files)
-        if self.packaged:
-            self.install_package(host, package_of(self.program))
+        if self.package:
+            self.install_package(host, self.package)
         else:
             self.install_program(host)
         return host

@@ -6,7 +6,7 @@ import shlex
 from pathlib import Path
 
 from aws_stand_in import FIRMWARE, Aws, Instance
-from fleet import await_healthy, await_output, deploy, new_fleet, process_of
+from fleet import Fleet, await_healthy, await_output, deploy, new_fleet, process_of
 from hosts import Host, outside, until
 from pages import block, check, console, inline
 
@@ -124,31 +124,34 @@ def healthy(status: str) -> str:
     return status if "3, of which 3 vote; 1 may fail" in status else ""
 
 
-def by_tag(program: Path, packaged: bool) -> None:
-    tag = re.search(r"Key=(\S+),Value=(\S+)", block(BY_TAG, "create-tags"))
+def bootstrap_by_tag(fleet: Fleet, aws: Aws, page: str) -> list[Host]:
+    tag = re.search(r"Key=(\S+),Value=(\S+)", block(page, "create-tags"))
     assert tag
+    *servers, client = hosts = fleet.boot_four(aws.files)
+    for number, server in enumerate(servers):
+        zone = "eu-west-1" + "abc"[number]
+        aws.instances[server.address] = Instance(f"i-0a1b2c3{number + 1}", server.address, zone, "prod-server", {tag[1]: tag[2]})
+    aws.instances[client.address] = Instance("i-0a1b2c34", client.address, "eu-west-1a", "prod-web")
+    for host in hosts:
+        host.run(FIRMWARE)
+
+    first = servers[0]
+    follow(first, page, "discover -explain")
+    digest = first.run(console(page, "secure-join init")[0] + " 2>/dev/null")
+    first.write("clients.hcl", block(page, "rules {"))
+    for server in servers:
+        first.copy_to(server, "cluster.secret", "clients.hcl")
+        server.run(block(page, "setup -server"))
+    await_healthy(first, console(page, "quorate status")[0])
+    client.run(block(page, "-ca-digest").replace("sha256:...", digest))
+    follow(client, page, "dig +short")
+    return hosts
+
+
+def by_tag(program: Path, packaged: bool) -> None:
     with new_fleet(program, packaged) as fleet:
         aws = Aws(fleet.network)
-        *servers, client = hosts = fleet.boot_four(aws.files)
-        for number, server in enumerate(servers):
-            zone = "eu-west-1" + "abc"[number]
-            aws.instances[server.address] = Instance(f"i-0a1b2c3{number + 1}", server.address, zone, "prod-server", {tag[1]: tag[2]})
-        aws.instances[client.address] = Instance("i-0a1b2c34", client.address, "eu-west-1a", "prod-web")
-        for host in hosts:
-            host.run(FIRMWARE)
-
-        first = servers[0]
-        follow(first, BY_TAG, "discover -explain")
-        digest = first.run(console(BY_TAG, "secure-join init")[0] + " 2>/dev/null")
-        first.write("clients.hcl", block(BY_TAG, "rules {"))
-        for server in servers:
-            first.copy_to(server, "cluster.secret", "clients.hcl")
-            server.run(block(BY_TAG, "setup -server"))
-        await_healthy(first)
-        first.run(console(BY_TAG, "quorate status")[0])
-        client.run(block(BY_TAG, "-ca-digest").replace("sha256:...", digest))
-        follow(client, BY_TAG, "dig +short")
-
+        first = bootstrap_by_tag(fleet, aws, BY_TAG)[0]
         check("the client came in by its role", "role=prod-web" in first.run("quorate secure-join list"))
         allowed = json.loads(block(BY_TAG, "Statement"))["Statement"][0]["Action"].removeprefix("ec2:")
         check("the guide's policy allows every call", aws.actions == {allowed, "GetCallerIdentity"}, aws.actions)

@@ -11,7 +11,7 @@ BEGAN = time.monotonic()
 
 
 def block(page: str, text: str) -> str:
-    """The first code block of a page that contains the text."""
+    """The first code block of a page that contains the text. A page outside the manual has an absolute path."""
     for code in re.findall(r"```\w+\n(.*?) *```", (ROOT / "docs" / page).read_text(), re.DOTALL):
         if text in code:
             return textwrap.dedent(code)

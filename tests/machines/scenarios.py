@@ -11,6 +11,7 @@ import addresses
 import guides
 import repeats
 import units
+import upgrades
 
 SCENARIOS: dict[str, Callable[[Path], None]] = {
     "getting-started": guides.getting_started,
@@ -24,6 +25,8 @@ SCENARIOS: dict[str, Callable[[Path], None]] = {
     "bad-input": repeats.bad_input,
     "running-consul": repeats.running_consul,
     "upgrade": units.upgrade,
+    "upgrade-deploy": upgrades.fixed_addresses,
+    "upgrade-by-tag": upgrades.by_tag,
     "other-systems": units.other_systems,
     "sandboxed": units.sandboxed,
     "docker-list": partial(addresses.choose, boot=addresses.with_docker, has_provider=False),

@@ -1,11 +1,8 @@
 """The units that are installed without `setup`: that of the package in an upgrade, and the sandboxed ones."""
 
-import os
-import subprocess
 from pathlib import Path
 
 from fleet import (
-    BUILT,
     CLIENT_SETUP,
     NAMES,
     SERVER_SETUP,
@@ -18,11 +15,11 @@ from fleet import (
     new_fleet,
     package_of,
     process_of,
+    released_package,
 )
 from hosts import until
 from pages import ROOT, check
 
-RELEASED = (ROOT / "tests/released/commit").read_text().strip()
 JOIN = 'retry_join = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]\n'
 # The files of a cluster that was set up by hand.
 OLD_SERVER = JOIN + """data_dir = "/opt/consul"
@@ -34,15 +31,6 @@ OLD_CLIENT = JOIN + """data_dir = "/opt/consul"
 secure_join { token_file = "/etc/consul.d/web.token" }
 services { name = "web", port = 80 }
 """
-
-
-def released_package() -> Path:
-    """Packs the released program with the scripts of its own commit."""
-    program = os.environ.get("QUORATE_RELEASED") or subprocess.check_output([ROOT / "tests/released/build", RELEASED], text=True)
-    checkout = Path(BUILT.name) / RELEASED
-    checkout.mkdir()
-    subprocess.run(["tar", "-xC", checkout], input=subprocess.check_output(["git", "-C", ROOT, "archive", RELEASED]), check=True)
-    return package_of(Path(program.strip()), checkout)
 
 
 def upgrade(program: Path) -> None:

@@ -8,15 +8,19 @@ import time
 import traceback
 from pathlib import Path
 
+from fleet import released_checkout, released_package, released_program
 from hosts import Failed, Host, Network, outside, until
 from in_aws import Aws
 from in_azure import Azure
 from in_google import Google
-from pages import block, check
+from pages import ROOT, block, check
 from plans import Workspace
 from region import PACKAGE_HOST, Machine, Region
+from upgrades import await_cluster_version
+from writer import start_writer, written_by
 
 CLOUDS: dict[str, type[Region]] = {cloud.module: cloud for cloud in (Aws, Azure, Google)}
+ROLES = ("server", "client")
 # In seconds: how long an update or a restore may take on a busy machine.
 PATIENCE = 600
 # In seconds. It is longer than new servers need to found a cluster, or to take one over.
@@ -24,28 +28,15 @@ BROKEN_WAIT = 45
 
 # The page's service.
 WEB = "systemd-run --quiet --unit=web python3 -m http.server --directory /srv 80"
-# Notes each key whose write was acknowledged.
-WRITER = """
-import itertools, sys, time, urllib.request
-for key in itertools.count():
-    try:
-        request = urllib.request.Request(f"http://127.0.0.1:8500/v1/kv/written/{key}", b"", {"X-Consul-Token": sys.argv[1]}, method="PUT")
-        if urllib.request.urlopen(request, timeout=10).read().strip() == b"true":
-            print(f"written/{key}", flush=True)
-    except OSError:
-        pass
-    time.sleep(0.2)
-"""
 
 
 class Rehearsal:
-    def __init__(self, cloud: type[Region], network: Network, package: Path) -> None:
+    def __init__(self, cloud: type[Region], network: Network, package: Path, checkout: Path = ROOT, program: Path | str = "quorate") -> None:
         folder = network.folder / "operator"
-        self.workspace = Workspace(folder, cloud.module, cloud.page)
-        self.workspace.test_module()
+        self.workspace = Workspace(folder, cloud.module, cloud.page, checkout / "config/opentofu")
         self.checksum = hashlib.sha256(package.read_bytes()).hexdigest()
         self.variables: dict[str, object] = {
-            "ca_digest": outside("sh", "-ec", f"cd {folder}\n" + block("opentofu.md", "secure-join init")),
+            "ca_digest": outside("sh", "-ec", f"cd {folder}\n" + block("opentofu.md", "secure-join init").replace("quorate", str(program), 1)),
             "package": self.package("1"),
             "client_package": self.package("1"),
             "backup_interval": "5s",
@@ -55,6 +46,7 @@ class Rehearsal:
         self.region = cloud(network, self.workspace.apply(self.variables), package)
         # The acknowledged writes that a loss of all servers was allowed to take.
         self.excused: set[str] = set()
+        self.writers: list[Host] = []
 
     def package(self, version: str) -> dict[str, str]:
         return {"url": f"https://{PACKAGE_HOST}/{version}/quorate.deb", "sha256": self.checksum}
@@ -80,7 +72,7 @@ class Rehearsal:
         until("the client is in DNS", lambda: self.client.run("getent hosts web.service.consul").split()[0] == self.client.address, pause=1)
 
     def acknowledged(self) -> set[str]:
-        return set(self.client.run("cat /var/log/written").split())
+        return {key for host in self.writers for key in written_by(host)}
 
     def check_serves(self, name: str) -> None:
         """Three servers of the group vote, writes go on, none is missing, and the client is in DNS."""
@@ -126,8 +118,8 @@ class Rehearsal:
         check("the secret file is not on a server's disk", copies.code == 1, copies)
 
     def start_writer(self) -> None:
-        self.client.write("/writer.py", WRITER)
-        self.client.run(f"systemd-run --quiet --property=StandardOutput=append:/var/log/written python3 /writer.py {self.token}")
+        start_writer(self.client, self.token)
+        self.writers.append(self.client)
         until("the client writes", self.acknowledged)
 
     def restart(self) -> None:
@@ -189,7 +181,38 @@ class Rehearsal:
         self.await_dns()
         check("a reimaged client enrols again", True)
 
+    def upgrade(self, package: Path) -> None:
+        """Changes the module and the package in one apply, as the changelog says. Both groups then update at once."""
+        region = self.region
+        region.secret = self.secret
+        old = [machine for role in ROLES for machine in region.create(region.group(role), region.group(role).size)]
+        self.client.run(WEB)
+        self.await_counting(old)
+        self.start_writer()
+        self.check_serves("with the last release")
+
+        self.workspace = Workspace(region.network.folder / "upgraded", region.module, region.page)
+        region.package = package.read_bytes()
+        self.checksum = hashlib.sha256(region.package).hexdigest()
+        self.apply(package=self.package("2"), client_package=self.package("2"))
+
+        def is_complete() -> bool:
+            complete = [region.update(role) for role in ROLES]
+            for client in region.running("client"):
+                if client.host not in self.writers:
+                    client.host.run(WEB)
+                    start_writer(client.host, self.token)
+                    self.writers.append(client.host)
+            return all(complete)
+
+        until("the update is complete", is_complete, PATIENCE, pause=1)
+        check("the new module replaces all machines", all(machine.is_deleted for machine in old))
+        await_cluster_version(region.running("server")[0].host)
+        self.check_serves("after the upgrade")
+        check("the agents make only known calls that their roles allow", not region.surprises, region.surprises)
+
     def run(self, is_quick: bool) -> None:
+        self.workspace.test_module()
         self.start()
         if not is_quick:
             self.restart()
@@ -215,15 +238,21 @@ def main() -> int:
     parser = argparse.ArgumentParser("tests/modules/run", description=__doc__)
     parser.add_argument("package", type=Path)
     parser.add_argument("--quick", action="store_true")
-    parser.add_argument("clouds", nargs="*")
+    parser.add_argument("names", nargs="*")
     arguments = parser.parse_intermixed_args()
     failed = []
-    for name in arguments.clouds or CLOUDS:
+    for name in arguments.names or [*CLOUDS, *([] if arguments.quick else ["upgrade"])]:
         print(f"== {name}", flush=True)
-        with Network(CLOUDS[name].packages) as network:
-            rehearsal = Rehearsal(CLOUDS[name], network, arguments.package)
+        is_upgrade = name == "upgrade"
+        cloud = Aws if is_upgrade else CLOUDS[name]
+        release = (released_package("--aws"), released_checkout(), released_program("--aws")) if is_upgrade else None
+        with Network(cloud.packages) as network:
+            rehearsal = Rehearsal(cloud, network, *release) if release else Rehearsal(cloud, network, arguments.package)
             try:
-                rehearsal.run(arguments.quick)
+                if release:
+                    rehearsal.upgrade(arguments.package)
+                else:
+                    rehearsal.run(arguments.quick)
             except Failed:
                 rehearsal.explain()
                 print(traceback.format_exc(), flush=True)
