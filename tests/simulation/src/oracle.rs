@@ -99,6 +99,14 @@ impl Oracle {
         };
         let before = self.ledgers.insert(at, (changes, now.clone()));
         let before = before.map(|(_, ledger)| ledger).unwrap_or_default();
+        // A server that joins the successor of its cluster does so under a new raft id.
+        if before
+            .cluster()
+            .is_some_and(|old| self.replaced.contains(&old))
+            && now.cluster().is_none()
+        {
+            self.terms.remove(&at);
+        }
         let name = &computer.role.name;
         let knew = before.cluster().is_some() || !before.heard().is_empty();
         let is_bound = |ledger: &Ledger| {

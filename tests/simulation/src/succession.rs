@@ -89,7 +89,9 @@ pub fn run(seed: u64) {
 
 /// The last old server refuses to be recovered beside the successor, and joins it after one command.
 fn rejoin(world: &mut World, survivor: usize) {
-    world.give_up_cluster('x');
+    // The old server's programs would find the keys of the successor's.
+    world.begin_recovery('x', u64::MAX);
+    world.give_up_cluster('x', 'y');
     introduce(world);
     world.run_until(world.now + 3_000);
     let server = &world.computers[survivor];
@@ -178,6 +180,8 @@ fn after_a_total_loss(world: &mut World, old: ClusterId) {
     until(world, "the new cluster serves", |it| are_ready(it, NEW));
     introduce(world);
     stay(world, CLIENTS, old);
+    // The successor now skips the old indexes, which its programs would take for writes.
+    world.begin_recovery('y', u64::MAX);
     replace(world, old, Source::Own);
 }
 

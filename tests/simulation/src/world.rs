@@ -165,10 +165,11 @@ impl World {
         self.mix(family);
     }
 
-    /// Notes that the servers of a family may join the cluster of another.
-    pub fn give_up_cluster(&mut self, family: char) {
+    /// Notes that all agents of a family may join the cluster of the `successor` family.
+    pub fn give_up_cluster(&mut self, family: char, successor: char) {
         self.replace_cluster(family);
-        self.oracle.may_merge = true;
+        self.await_restore(family);
+        self.await_restore(successor);
     }
 
     /// Notes that the present agents of a family may meet another cluster, until they have all

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_api::backups::Source;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Location;
-use quorate_base::types::ClusterId;
+use quorate_base::types::{ClusterId, INDEX_GAP};
 use serde_json::Value;
 
 use super::{PATIENCE_MS, Run, VOTERS_MS};
@@ -25,6 +25,8 @@ const LAG_MS: u64 = 1_000;
 const FOLLOW_MS: u64 = 12_000;
 /// A key that is written after the backup.
 const LATER: &str = "/v1/kv/app/after-the-backup";
+/// The request for all keys of the programs.
+const LIST: &str = "GET /v1/kv/app/?recurse";
 
 /// Restores a backup into the running cluster.
 pub fn restore(run: &mut impl Run, family: char) -> Option<()> {
@@ -56,6 +58,7 @@ pub fn restore(run: &mut impl Run, family: char) -> Option<()> {
 /// Loses all servers, and gives the backup to a successor before the clients may follow it.
 pub fn recover_from_backup(run: &mut impl Run, family: char) -> Option<()> {
     let (backup, taken) = save(run, family)?;
+    let issued = run.request(family, LIST, "")?.index;
     let written = run.world_mut().begin_recovery(family, taken);
     let (old, servers) = lose_servers(run, family, 0)?;
     let all = run.world().computers.iter().enumerate();
@@ -76,7 +79,21 @@ pub fn recover_from_backup(run: &mut impl Run, family: char) -> Option<()> {
         Check::HeldClientsWait.that(client.cluster() != new_id, || client.role.name.clone());
     }
     run.request(family, "PUT /v1/snapshot", backup)?;
+    await_index(run, family, issued + INDEX_GAP / 2)?;
     finish(run, family, &written, taken)
+}
+
+/// Waits until the successor has skipped the indexes that the lost servers may have issued.
+fn await_index(run: &mut impl Run, family: char, least: u64) -> Option<()> {
+    let until = run.world().now + PATIENCE_MS;
+    while run.request(family, LIST, "")?.index < least {
+        if run.world().now >= until {
+            run.world().explain("the successor has kept its indexes");
+            return None;
+        }
+        run.pass(500);
+    }
+    Some(())
 }
 
 /// Repeats the command until it works. A client that has not noticed the loss of the servers may tell
@@ -154,7 +171,7 @@ fn lose_servers(run: &mut impl Run, family: char, kept: usize) -> Option<(Cluste
 /// Checks that the cluster has every write from before `kept`, and nothing from after a backup.
 /// Then waits until it serves all agents again.
 fn finish(run: &mut impl Run, family: char, written: &Registers, kept: u64) -> Option<()> {
-    let entries = run.request(family, "GET /v1/kv/app/?recurse", "")?.json();
+    let entries = run.request(family, LIST, "")?.json();
     let find = |key: &str| entries.as_array()?.iter().find(|it| it["Key"] == key);
     for key in written.keys() {
         // A restore may raise an index.
