@@ -157,7 +157,11 @@ impl Oracle {
         let term = status.term;
         Check::TermNeverFalls.count();
         let name = &computer.role.name;
-        let before = self.terms.insert(at, term).unwrap_or(0);
+        let before = self.terms.get(&at).copied().unwrap_or(0);
+        // Raft shows a new term before it has saved it. If that fails, it stops without voting.
+        if !computer.disk.is_full() && status.failure.is_none() {
+            self.terms.insert(at, term);
+        }
         if term < before {
             self.broken(format!(
                 "I8: {name} forgot a vote: from term {before} to {term}"
