@@ -181,7 +181,8 @@ impl Aws {
         };
         let credentials = match (&self.key_id, &self.key) {
             (Some(id), Some(key)) => {
-                let token = self.session_token.as_ref().map(|it| it.expose().to_owned());
+                let token = self.session_token.as_ref();
+                let token = token.map(|token| token.expose().to_owned());
                 Credentials::new(id, key.expose(), token, None, "flags")
             }
             _ => aws_credentials(&io, source, &region).await?,

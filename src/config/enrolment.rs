@@ -188,7 +188,7 @@ words! {
 
 impl Platform {
     pub fn parse(word: &str) -> Result<Self, &'static str> {
-        let found = Self::from_word(word).filter(|it| it.as_str() == word);
+        let found = Self::from_word(word).filter(|platform| platform.as_str() == word);
         found.ok_or("is not one of the platforms aws, azure, gce and k8s")
     }
 

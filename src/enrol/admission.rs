@@ -296,7 +296,7 @@ impl Issuer {
                 let has_failed = state.health(name.as_str(), SERF_HEALTH) == Some(Health::Critical);
                 let id = state.node_id(name.as_str()).filter(|_| !has_failed);
                 id.is_some_and(|id| id != request.node_id)
-                    || record.is_some_and(|it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS)
+                    || record.is_some_and(|node| now_ms.abs_diff(node.renewed_ms) < JOINING_MS)
             };
         let is_other = |info| !is_joiner(info) && !state.has_lost_name(info);
         if is_unlisted || alive().any(|member| is_other(&member.info)) {

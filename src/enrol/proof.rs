@@ -180,6 +180,6 @@ pub async fn aws_credentials(
     let found = quorate_providers::internal::aws_credentials(io, source, region).await;
     let found = found.map_err(|error| error.to_string())?;
     let (id, secret) = (found.access_key_id, found.secret_access_key);
-    let token = found.session_token.map(|it| it.reveal().to_owned());
+    let token = found.session_token.map(|token| token.reveal().to_owned());
     Ok(Credentials::new(id, secret.reveal(), token, None, "found"))
 }

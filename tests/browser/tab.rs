@@ -34,7 +34,7 @@ pub(crate) struct Seen {
     /// default.
     pub(crate) dialogs: Vec<String>,
     /// Whether to accept dialogs.
-    pub(crate) says_yes: bool,
+    pub(crate) accepts_dialogs: bool,
 }
 
 impl Tab {
@@ -62,7 +62,7 @@ impl Tab {
     }
 
     pub(crate) fn say_yes(&self, yes: bool) {
-        self.seen.lock().unwrap().says_yes = yes;
+        self.seen.lock().unwrap().accepts_dialogs = yes;
     }
 
     /// Handles an event of the browser.
@@ -84,12 +84,12 @@ impl Tab {
             "Log.entryAdded" if params["entry"]["level"] == "error" => self.fail(&params["entry"]),
             "Runtime.consoleAPICalled" if params["type"] == "error" => self.fail(&params["args"]),
             "Page.javascriptDialogOpening" => {
-                let says_yes = {
+                let accepts_dialogs = {
                     let mut seen = self.seen.lock().unwrap();
                     seen.dialogs.push(text(&params["type"]));
-                    seen.says_yes
+                    seen.accepts_dialogs
                 };
-                let answer = json!({"accept": says_yes});
+                let answer = json!({"accept": accepts_dialogs});
                 self.call("Page.handleJavaScriptDialog", answer).await;
             }
             "Fetch.requestPaused" => self.answer(params).await,

@@ -21,8 +21,9 @@ impl Link for ReplicaLink {
     }
 
     fn linked(&self) -> Vec<String> {
-        let linked = self.0.upgrade().map_or_default(|it| it.router.linked());
-        linked.iter().map(|it| it.name.to_string()).collect()
+        let components = self.0.upgrade();
+        let linked = components.map_or_default(|components| components.router.linked());
+        linked.iter().map(|link| link.name.to_string()).collect()
     }
 
     fn ask(
@@ -31,10 +32,8 @@ impl Link for ReplicaLink {
         caller: ApiCaller,
         request: Request,
     ) -> BoxFuture<'static, Result<Response, NodeError>> {
-        let router = self
-            .0
-            .upgrade()
-            .map(|components| Arc::clone(&components.router));
+        let components = self.0.upgrade();
+        let router = components.map(|components| Arc::clone(&components.router));
         let caller = caller.in_datacenter(datacenter);
         async move {
             let router = router.ok_or(NodeError::NoServers)?;

@@ -49,7 +49,7 @@ pub(crate) async fn run(mut members: watch::Receiver<Roster>, left: Departures) 
             left.note(member);
         }
         if !down.is_empty() {
-            let names = short_list(down.iter().map(|(_, it)| &it.info.name));
+            let names = short_list(down.iter().map(|(_, member)| &member.info.name));
             info!(target: "agent.serf.lan", count = down.len(), member = names,
                 "learned of members that had already failed or left");
         }

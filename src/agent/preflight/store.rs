@@ -13,7 +13,8 @@ pub(super) async fn check(subject: &Subject, secrets: Option<&Secrets>) -> Vec<C
         return Vec::new();
     }
     let (io, queries) = (subject.directory.io(), &subject.queries);
-    let stores = secrets.and_then(|it| Stores::new(&it.config, &it.tls, io, queries));
+    let stores =
+        secrets.and_then(|secrets| Stores::new(&secrets.config, &secrets.tls, io, queries));
     let keys = stores.as_ref().map(Stores::keys);
     let trials: Vec<_> = subject
         .config

@@ -138,7 +138,7 @@ pub(super) async fn load_backup<T: Send + 'static>(
     };
     let (object, keys) = (name.to_string(), stores.keys());
     let (packed, _) = bucket.fetch(&object, &keys, Vec::new(), progress).await?;
-    let decode = move || archive::load(packed.as_slice()).map(|it| prepare(it.state.0));
+    let decode = move || archive::load(packed.as_slice()).map(|backup| prepare(backup.state.0));
     let stopped = || BucketError::store("the agent is stopping");
     let decoded = run_blocking(decode).await.ok_or_else(stopped)?;
     decoded.map_err(|error| BucketError::Damaged(format!("{}: {error}", bucket.url(name))))

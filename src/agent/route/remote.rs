@@ -219,7 +219,7 @@ impl Router {
             wait: Duration::ZERO,
             known_index: None,
         };
-        let others: Vec<Datacenter> = self.linked().into_iter().map(|it| it.name).collect();
+        let others: Vec<Datacenter> = self.linked().into_iter().map(|link| link.name).collect();
         let mut limited = None;
         for name in query.service.failover_order(&others) {
             found.count += 1;

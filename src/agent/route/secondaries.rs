@@ -128,10 +128,10 @@ async fn ask_all(router: &Router) -> Vec<Answer> {
     if !router.local().is_some_and(Local::is_leader) {
         return Vec::new();
     }
-    let asking = router.linked().into_iter().map(|it| async move {
-        let caller = ApiCaller::default().in_datacenter(it.name.as_str());
+    let asking = router.linked().into_iter().map(|link| async move {
+        let caller = ApiCaller::default().in_datacenter(link.name.as_str());
         let status = router.ask_for(caller, call::replication(Replication::Status));
-        (it.name, status.await.ok())
+        (link.name, status.await.ok())
     });
     join_all(asking).await
 }

@@ -51,7 +51,7 @@ pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
 
 /// Converts the removal message to a readiness status. Drops the `removed: ` prefix, because it
 /// would repeat the reason code.
-pub(crate) fn as_said(message: &str) -> Readiness {
+pub(crate) fn readiness_of(message: &str) -> Readiness {
     let line = message.strip_prefix("removed: ").unwrap_or(message);
     Readiness::new(Reason::Removed, line)
 }
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn removal_reason_matches_start_error() {
         let message = verdict().message(&DataDir::memory());
-        let entry = as_said(&message);
+        let entry = readiness_of(&message);
         assert_eq!(entry.reason, Reason::Removed);
         assert_eq!(format!("{}: {}", entry.reason, entry.line), message);
     }

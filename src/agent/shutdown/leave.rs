@@ -287,9 +287,10 @@ impl Components {
         let (status, servers) = (raft.status(), servers(&self.gossip.servers()));
         let leaves = |id: RaftId| {
             let mut known = servers.iter().filter(|server| server.raft_id == id);
-            let says_so =
-                |it: &Server| matches!(it.status, MemberStatus::Leaving | MemberStatus::Left);
-            id == status.id || leaving.contains(&id) || known.any(says_so)
+            let is_leaving = |server: &Server| {
+                matches!(server.status, MemberStatus::Leaving | MemberStatus::Left)
+            };
+            id == status.id || leaving.contains(&id) || known.any(is_leaving)
         };
         self.others(raft, leaving).is_empty() && status.voters().all(|voter| leaves(voter.id))
     }

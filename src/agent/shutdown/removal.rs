@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::components::Components;
 use crate::error::End;
-use crate::server::removed::{RECORD, Verdict, as_said};
+use crate::server::removed::{RECORD, Verdict, readiness_of};
 
 /// How long a removed server keeps handling requests, so that health probes see why it is stopping.
 /// Probes usually arrive every second.
@@ -33,7 +33,7 @@ pub(crate) async fn run(components: Arc<Components>) {
 /// it as failed.
 async fn stop(components: &Components, verdict: Verdict) {
     let why = verdict.message(&components.dir);
-    components.why.remove(as_said(&why)).await;
+    components.why.remove(readiness_of(&why)).await;
     let stored = components
         .dir
         .work(move |dir| dir.store(RECORD, &verdict))

@@ -57,7 +57,7 @@ impl Zones {
         {
             return None;
         }
-        let others = view.voters().filter(|it| it.raft_id != view.own);
+        let others = view.voters().filter(|voter| voter.raft_id != view.own);
         let fullest = others.max_by_key(|voter| self.voters_beside(view, voter))?;
         Some(fullest.raft_id)
     }
@@ -99,5 +99,5 @@ impl Zones {
 }
 
 fn live_voters(view: &View) -> impl Iterator<Item = &Peer> {
-    view.voters().filter(|it| !is_dead(view, it))
+    view.voters().filter(|voter| !is_dead(view, voter))
 }

@@ -93,7 +93,7 @@ fn default_policy(word: &str) -> Result<DefaultPolicy, &'static str> {
 }
 
 fn down_policy(word: &str) -> Result<DownPolicy, &'static str> {
-    let found = DownPolicy::from_word(word).filter(|it| it.as_str() == word);
+    let found = DownPolicy::from_word(word).filter(|policy| policy.as_str() == word);
     found.ok_or("is not a down policy; use extend-cache, async-cache, deny or allow")
 }
 

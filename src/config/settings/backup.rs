@@ -33,7 +33,7 @@ settings! {
         needs(&[BACKUPS]);
 
     /// Former keys, used only to decrypt backups.
-    "backup.old_keys" => backup.old_keys = |it| it.list(GossipKey::parse), secret, needs(&[BACKUPS]);
+    "backup.old_keys" => backup.old_keys = |keys| keys.list(GossipKey::parse), secret, needs(&[BACKUPS]);
 
     /// New servers restore the newest backup once the cloud confirms that the old servers are gone,
     /// or an operator does. With false they always wait for the operator. With true, survivors

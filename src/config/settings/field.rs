@@ -106,11 +106,11 @@ macro_rules! plain {
 }
 
 plain! {
-    bool => |it| it.value()?.to_bool();
-    u16 => |it| it.number(0..=i64::from(Self::MAX));
-    u32, u64, usize => |it| it.number(0..=COUNT_MAX);
-    Duration => |it| it.parse_required(duration);
-    String, PathBuf, Secret => |it| it.text().map(Self::from);
-    Vec<String> => |it| it.list(str::parse::<String>);
-    Option<bool>, Option<String>, Option<PathBuf>, Option<Secret> => |it| Plain::read(it).map(Some);
+    bool => |field| field.value()?.to_bool();
+    u16 => |field| field.number(0..=i64::from(Self::MAX));
+    u32, u64, usize => |field| field.number(0..=COUNT_MAX);
+    Duration => |field| field.parse_required(duration);
+    String, PathBuf, Secret => |field| field.text().map(Self::from);
+    Vec<String> => |field| field.list(str::parse::<String>);
+    Option<bool>, Option<String>, Option<PathBuf>, Option<Secret> => |field| Plain::read(field).map(Some);
 }

@@ -157,8 +157,10 @@ impl Admission {
         let own = table.list.own().node_id;
         let from = table.record(own)?;
         let is_other = |record: &Record| record.info.node_id != own;
-        let is_dead_client = |it: &Record| it.state == State::Down && it.info.server().is_none();
-        let is_recent = |it: &Record| !is_dead_client(it) || it.down_for_s < DOWN_SENT_FOR_S;
+        let is_dead_client =
+            |record: &Record| record.state == State::Down && record.info.server().is_none();
+        let is_recent =
+            |record: &Record| !is_dead_client(record) || record.down_for_s < DOWN_SENT_FOR_S;
         let mut others: Vec<Record> = match scope {
             _ if self.was_ambiguous => self.met.members().cloned().collect(),
             Scope::Only(only) => Vec::from_iter(table.record(only).filter(is_other)),

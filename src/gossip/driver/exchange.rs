@@ -31,7 +31,7 @@ pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, G
     // Even if nothing answers yet, that machine may join this one later.
     driver.trust.name(addr.ip());
     let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
-    finish(driver, addr, |it| it.handle_response(addr, answer?))
+    finish(driver, addr, |step| step.handle_response(addr, answer?))
 }
 
 /// Exchanges member lists with the agent at `addr` (a push/pull). If `wanted` is set, it must match
@@ -42,8 +42,9 @@ pub(crate) async fn exchange(
     wanted: Option<NodeId>,
     limit: Duration,
 ) -> Result<Partner, GossipError> {
-    let answer = request(driver, addr, limit, |it| Some(it.list()?.to(wanted))).await;
-    finish(driver, addr, |it| it.handle_or_defer(addr, answer?))
+    let list = |machine: &Machine| Some(machine.list()?.to(wanted));
+    let answer = request(driver, addr, limit, list).await;
+    finish(driver, addr, |step| step.handle_or_defer(addr, answer?))
 }
 
 /// Checks over TCP whether the member `node_id` answers at `addr`.
@@ -53,8 +54,8 @@ pub(crate) async fn ping(
     node_id: NodeId,
 ) -> Result<Partner, GossipError> {
     let limit = driver.tuning.confirmation;
-    let answer = request(driver, addr, limit, |it| it.ping(node_id)).await;
-    finish(driver, addr, |it| it.handle_or_defer(addr, answer?))
+    let answer = request(driver, addr, limit, |machine| machine.ping(node_id)).await;
+    finish(driver, addr, |step| step.handle_or_defer(addr, answer?))
 }
 
 /// Asks the agent at `addr` which clusters its own replaces.

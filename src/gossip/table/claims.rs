@@ -115,6 +115,7 @@ impl Claims {
     /// Expired entries are included, because they still prove that a cluster exists. Without them,
     /// this agent might bootstrap a second cluster.
     pub(crate) fn clusters(&self) -> impl Iterator<Item = ClusterId> {
-        self.waiting.values().filter_map(|(it, _)| it.info.cluster)
+        let claims = self.waiting.values();
+        claims.filter_map(|(claim, _)| claim.info.cluster)
     }
 }

@@ -262,7 +262,8 @@ impl List {
         let changed = std::mem::take(&mut self.changed);
         // A change of one member can hide or reveal the others of its name.
         for name in &changed {
-            let seen = |it: &Entry| (it.info.node_id, self.is_visible(it).then(|| it.member()));
+            let visible = |entry: &Entry| self.is_visible(entry).then(|| entry.member());
+            let seen = |entry: &Entry| (entry.info.node_id, visible(entry));
             for (node_id, member) in self.named(name).map(seen).collect::<Vec<_>>() {
                 self.roster.set(node_id, member.as_ref());
             }

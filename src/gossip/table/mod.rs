@@ -124,7 +124,7 @@ impl Table {
         if let Some(own) = self.list.get(info.node_id) {
             self.list.insert(own.with(Arc::new(info)));
         }
-        let is_foreign = |it: &&Entry| it.info.cluster.zip(ours).is_some_and(|(a, b)| a != b);
+        let is_foreign = |entry: &&Entry| entry.info.cluster.zip(ours).is_some_and(|(a, b)| a != b);
         let foreigners = self.list.iter().filter(is_foreign).map(Entry::identity);
         for foreign in foreigners.collect::<Vec<_>>() {
             self.prune(foreign);

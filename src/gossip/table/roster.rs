@@ -83,7 +83,7 @@ impl Roster {
                 *count = count.saturating_add_signed(step);
             }
         }
-        let is_server = |it: &&Member| it.info.server().is_some();
+        let is_server = |member: &&Member| member.info.server().is_some();
         if old.iter().chain(new).any(|it| is_server(&it)) {
             let others = self
                 .servers

@@ -287,7 +287,7 @@ impl From<ServerWord> for ServerWhyJson {
         let error = server.readiness.as_ref().err().cloned().unwrap_or_default();
         let readiness = server.readiness.ok();
         let (code, line, missing) =
-            readiness.map_or_default(|it| (it.reason.code(), it.line, it.missing));
+            readiness.map_or_default(|state| (state.reason.code(), state.line, state.missing));
         Self {
             node: server.name,
             id: server.node_id.to_string(),

@@ -63,7 +63,7 @@ pub(crate) async fn service(context: Context, request: ApiRequest) -> HandlerRes
         let wait = request.params.wait(request.random)?;
         let services = context.services();
         let mut changes = services.changes();
-        let hash = || services.service(&request.rest).map(|it| content_hash(&it));
+        let hash = || services.service(&request.rest).as_deref().map(content_hash);
         let other =
             async { while hash().as_deref() == Some(known) && changes.changed().await.is_ok() {} };
         // On timeout, respond with the unchanged service.

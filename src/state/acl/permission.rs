@@ -163,15 +163,15 @@ impl State {
 
     /// Write access to a node allows removing everything on it.
     fn permit_deregister(&self, what: &Deregistration, authorizer: &Authorizer) -> Decision {
-        self.permit_node(&what.node, None, authorizer)
-            .or_else(|denial| {
-                let service = match (&what.service_id, &what.check_id) {
-                    (Some(id), _) => self.service(&what.node, id),
-                    (None, Some(id)) => self.node_check(&what.node, id).and_then(|it| it.service),
-                    (None, None) => None,
-                };
-                authorizer.require(Resource::Service, Write, &service.ok_or(denial)?.name)
-            })
+        let node = &what.node;
+        self.permit_node(node, None, authorizer).or_else(|denial| {
+            let service = match (&what.service_id, &what.check_id) {
+                (Some(id), _) => self.service(node, id),
+                (None, Some(id)) => self.node_check(node, id).and_then(|check| check.service),
+                (None, None) => None,
+            };
+            authorizer.require(Resource::Service, Write, &service.ok_or(denial)?.name)
+        })
     }
 
     /// The operations of a transaction that `authorizer` may not send, with their positions.

@@ -131,10 +131,10 @@ impl Steps<'_> {
             .copied()
             .filter(|s| self.ledger(*s).bound().is_some())
             .collect();
-        !bound.is_empty() && bound.iter().all(|own| self.says_blocked(*own))
+        !bound.is_empty() && bound.iter().all(|own| self.reports_blocked(*own))
     }
 
-    fn says_blocked(&mut self, own: usize) -> bool {
+    fn reports_blocked(&mut self, own: usize) -> bool {
         let bound = self.ledger(own).bound().cloned();
         let Some(place) = bound.as_ref().and_then(place_of) else {
             return false;

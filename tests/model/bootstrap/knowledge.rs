@@ -52,7 +52,7 @@ impl Steps<'_> {
         };
         for other in (0..self.setup.places()).filter(|o| *o != own && !is_settled) {
             key.words[other] = self.word(other).map(|word| bare(word, place.is_some()));
-            key.readiness[other] = place.map_or(0, |place| self.said_bits(other, place));
+            key.readiness[other] = place.map_or(0, |place| self.announced_bits(other, place));
         }
         if let Some(acts) = self.memo.get(&key) {
             return Rc::clone(acts);
@@ -237,11 +237,16 @@ impl Steps<'_> {
         all
     }
 
-    pub(super) fn may_have_said(&self, other: usize, place: usize, fate: ProposalStatus) -> bool {
-        statuses(self.said_bits(other, place)).contains(&Some(fate))
+    pub(super) fn may_have_announced(
+        &self,
+        other: usize,
+        place: usize,
+        fate: ProposalStatus,
+    ) -> bool {
+        statuses(self.announced_bits(other, place)).contains(&Some(fate))
     }
 
-    fn said_bits(&self, other: usize, place: usize) -> u8 {
+    fn announced_bits(&self, other: usize, place: usize) -> u8 {
         let ledger = self.code.ledgers.get(self.world.nodes[other].ledger);
         let lies = self.setup.lie == Lie::OneRefusalTooMany;
         let cluster = ledger.cluster();

@@ -34,7 +34,7 @@ impl Steps<'_> {
 
     fn ask_about(&mut self, own: usize, place: usize) {
         let (next, fate) = self.ask_fate(own, place);
-        let is_expected = next != self.world || self.may_have_said(own, place, fate);
+        let is_expected = next != self.world || self.may_have_announced(own, place, fate);
         if !is_expected && fate != ProposalStatus::Unbound {
             self.next
                 .push(Err(format!("the history of {own} lacks {fate:?}")));

@@ -29,7 +29,7 @@ pub(super) fn check_state(world: &World, tokens: &[Token]) -> Verdict {
     rest_is_earned(world)?;
     awaited_work_can_be_answered(world)?;
     nothing_is_left_undone(world)?;
-    evidence_is_what_was_said(world)?;
+    evidence_is_what_was_answered(world)?;
     a_kind_world_brings_rest(world)
 }
 
@@ -208,7 +208,7 @@ fn nothing_is_left_undone(after: &World) -> Verdict {
 }
 
 /// The engine's `evidence()` claims nothing that the join sources did not return.
-fn evidence_is_what_was_said(after: &World) -> Verdict {
+fn evidence_is_what_was_answered(after: &World) -> Verdict {
     for (place, evidence) in after.engine.evidence().into_iter().enumerate() {
         let account = after.accounts.get(place).copied().unwrap_or_default();
         let is_same = evidence.is_complete == account.is_complete;

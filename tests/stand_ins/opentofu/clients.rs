@@ -26,7 +26,7 @@ async fn boot(account: &Account, number: u8, settings: &str) -> Machine {
     Machine::boot(account, number, 'a', &script, Env::new()).await
 }
 
-async fn waits_and_says(machine: &Machine, words: &str) {
+async fn waits_and_reports(machine: &Machine, words: &str) {
     eventually(&format!("the console says: {words}"), || async {
         assert!(!machine.has_completed_hook(), "{}", machine.console());
         machine.console().contains(words).then_some(())
@@ -55,7 +55,7 @@ async fn client_counts_once_its_services_work_and_its_console_says_why_not() {
         &format!("{join}\nservices {{ name = \"web\", {check} }}"),
     )
     .await;
-    waits_and_says(&web, &world.addr(1).to_string()).await;
+    waits_and_reports(&web, &world.addr(1).to_string()).await;
     let secret = format!("-secret-file={}", world.path("cluster.secret").display());
     let _server = world.agent(
         1,
@@ -66,7 +66,7 @@ async fn client_counts_once_its_services_work_and_its_console_says_why_not() {
             &flag(&world.path("web.hcl")),
         ],
     );
-    waits_and_says(&web, "the check \"service:web\" is critical").await;
+    waits_and_reports(&web, "the check \"service:web\" is critical").await;
     until_reported(&web.agent, "ready", "").await;
     assert_eq!(web.agent.get("/v1/status/ready").await.0, 200);
     let without_token = web.agent.get("/v1/status/ready?services").await;
@@ -78,7 +78,7 @@ async fn client_counts_once_its_services_work_and_its_console_says_why_not() {
         &format!("{join}\nservices {{ name = \"db\" }}"),
     )
     .await;
-    waits_and_says(&forbidden, "enrolment does not grant service \"db\"").await;
+    waits_and_reports(&forbidden, "enrolment does not grant service \"db\"").await;
 
     let _program = std::net::TcpListener::bind(&address).unwrap();
     eventually("the client counts", || async {

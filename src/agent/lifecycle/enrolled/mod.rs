@@ -173,7 +173,7 @@ impl CredentialRenewer {
     /// Asks whether the leader's CAs or rules have changed, whenever a server announces something new.
     async fn ask_for_changes(&mut self) -> Option<()> {
         let (gossip, members) = (&self.components.gossip, self.components.gossip.servers());
-        let announced = alive_servers(&members).map(|(it, _)| &it.info);
+        let announced = alive_servers(&members).map(|(member, _)| &member.info);
         let servers = announced.map(|server| (server.node_id, server.generation, server.version));
         let servers: Vec<_> = servers.collect();
         if servers != self.servers {
@@ -245,8 +245,9 @@ impl CredentialRenewer {
         let members = self.components.gossip.servers();
         let own = self.components.membership.cluster();
         failure.is_refusal
-            && alive_servers(&members)
-                .any(|(it, role)| failure.server == Some(role.rpc_addr) && it.info.cluster == own)
+            && alive_servers(&members).any(|(server, role)| {
+                failure.server == Some(role.rpc_addr) && server.info.cluster == own
+            })
     }
 
     /// Leaves gossip and starts again as a client that has to enrol, because the servers refuse both

@@ -314,7 +314,7 @@ async fn fetch_keys(components: &Components, evidence: &Evidence, has_mismatch: 
         |addr: &SocketAddr| alive(&members).any(|member| member.info.gossip_addr == *addr);
     let listed = evidence.listed.iter().filter(|it| !known.contains_key(it));
     let port = components.config.ports.server;
-    let listed = listed.map(|it| (*it, SocketAddr::new(it.ip(), port)));
+    let listed = listed.map(|addr| (*addr, SocketAddr::new(addr.ip(), port)));
     let all = listed.chain(known.clone());
     let mut targets: Vec<_> = all.filter(|(addr, _)| !is_alive(addr)).collect();
     targets.shuffle(&mut rand::rng());

@@ -299,7 +299,7 @@ impl Datacenters {
             });
         }
         // The first to answer may be as new as this server.
-        let is_asked = |it: &Member| neighbours.asked.contains_key(&it.info.node_id);
+        let is_asked = |server: &Member| neighbours.asked.contains_key(&server.info.node_id);
         let has_asked_all = live.iter().all(is_asked);
         neighbours.has_asked_all |= has_asked_all;
     }

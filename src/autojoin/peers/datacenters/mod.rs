@@ -333,7 +333,7 @@ impl Table {
         let Some(row) = self.rows.get_mut(name) else {
             return false;
         };
-        let is_it = |it: &Server| it.member.info.name.as_str().eq_ignore_ascii_case(node);
+        let is_it = |server: &Server| server.member.info.name.as_str().eq_ignore_ascii_case(node);
         let is_known = node == "*" || row.servers.iter().any(is_it);
         row.servers.retain(|it| !is_it(it) || it.is_usable());
         let (cluster, is_empty) = (row.cluster, row.servers.is_empty());

@@ -62,7 +62,7 @@ fn roster_and_its_changes_follow_the_entries() {
                     .as_ref(),
                 old
             );
-            copy.extend(new.map(|it: &Member| (it.info.node_id, it.clone())));
+            copy.extend(new.map(|member: &Member| (member.info.node_id, member.clone())));
         }
         assert!(copy.values().eq(roster.iter()));
         seen = roster.clone();
