@@ -29,6 +29,8 @@ pub struct Deadlines {
     reachable: BTreeMap<NodeId, u64>,
     /// Since when each node has been passing. A restore makes dead ones pass again.
     passing: BTreeMap<NodeId, u64>,
+    /// The state's last restore.
+    restore_index: u64,
     /// When each session with a TTL was first seen.
     sessions: BTreeMap<SessionId, u64>,
     awaits_expiry: bool,
@@ -64,6 +66,12 @@ impl Deadlines {
             {
                 self.reachable.insert(agent.id, now);
             }
+        }
+        // The leader's wait for missing nodes begins again with each restore. Letting held clients in
+        // counts as one, which gives them the whole wait to return.
+        if self.restore_index != state.restore_index() {
+            self.restore_index = state.restore_index();
+            self.passing.clear();
         }
         let (sessions, before) = (sessions(state), std::mem::take(&mut self.passing));
         for (node, health) in agent_nodes(state) {
