@@ -22,6 +22,8 @@ const SETTLING_MS: u64 = 6_000;
 /// How long a server that reaches no other may go on answering, in milliseconds: a `max_stale` of
 /// one second after a lease.
 const CUT_OFF_MS: u64 = 2_000;
+/// The longest lock delay of any program's session, in milliseconds: the default.
+const LOCK_DELAY_MS: u64 = 15_000;
 
 /// The conditions of one family.
 #[derive(Debug, Default)]
@@ -36,6 +38,9 @@ pub struct Conditions {
     pub steady_since: u64,
     /// Set while a restore or a recovery may cost every node its session and its services.
     pub is_recovering: bool,
+    /// Whether the cluster has continued from a survivor's disk. That recovery's snapshot delays all
+    /// locks, and the delay begins again on each server that starts from the snapshot.
+    pub has_continued_from_disk: bool,
     /// Whether blank servers have started after the loss of a cluster that has backups. Their
     /// successor takes in the agents of other families, and its leader may fail to restore.
     pub has_lost_cluster: bool,
@@ -151,7 +156,10 @@ impl Conditions {
         let at = expectation.computer;
         expectation.since
             >= match expectation.when {
-                When::Quiet => self.quiet_from(at),
+                When::LocksAreOpen if self.has_continued_from_disk => {
+                    self.quiet_from(at).max(self.steady_since + LOCK_DELAY_MS)
+                }
+                When::Quiet | When::LocksAreOpen => self.quiet_from(at),
                 When::CutOff => self.machines[&at].cut_off_since + CUT_OFF_MS,
             }
     }

@@ -132,6 +132,7 @@ pub fn recover_quorum(run: &mut impl Run, family: char) -> Option<()> {
         let open = DataDir::open(Location::real(dir)).unwrap();
         intent.carry_out(&open, dir, 0).unwrap();
     });
+    world.family(family).conditions.has_continued_from_disk = true;
     world.start(survivor);
     for _ in 1..servers.len() {
         run.launch_server(family);

@@ -66,6 +66,8 @@ pub struct Expectation {
 pub enum When {
     /// Neither the computer nor a server has had a fault lately. Other clients may have.
     Quiet,
+    /// It is quiet, and no server can still be waiting for the lock delay of a recovery.
+    LocksAreOpen,
     /// It is a server that has long been out of reach of all others.
     CutOff,
 }

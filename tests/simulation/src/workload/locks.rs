@@ -164,12 +164,10 @@ impl Contender {
             .then_some(())?;
         let held = self.round.log()?.last_held.get(&self.key).copied();
         let was_taken = held.is_some_and(|held| held + DELAY_MS + FRESH_MS >= asked);
+        let (key, when) = (&self.key, When::LocksAreOpen);
         self.round
-            .expect(When::Quiet, Check::FreeLockIsGranted, was_taken, || {
-                format!(
-                    "{} was refused at {asked} ms, and last held at {held:?}",
-                    self.key
-                )
+            .expect(when, Check::FreeLockIsGranted, was_taken, || {
+                format!("{key} was refused at {asked} ms, and last held at {held:?}")
             });
         Some(())
     }
