@@ -28,7 +28,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: quorate
-          image: registry.example/quorate:0.9.0
+          image: registry.example/quorate:0.10.0
           # This makes it a sidecar, which is ready before the program starts and stops after it.
           restartPolicy: Always
           args:

@@ -14,7 +14,7 @@ pub enum Operation {
     /// Deletes a record, and with it a revocation.
     Forget(String),
     Tokens,
-    /// Only agents of 0.8 send this.
+    /// No agent sends this. It keeps the positions of the later variants, by which they are encoded.
     CreateToken {
         ttl: Duration,
         uses: u32,

@@ -34,8 +34,6 @@ pub struct Observed {
     pub bootstrap_obstacle: Option<String>,
     /// `None` if the store is empty.
     pub manifest: Option<Manifest>,
-    /// Whether only a signed manifest stops this member. Servers of version 0.8 sign none.
-    pub needs_signature: bool,
     pub answer: Answer,
     /// `None` until the decision has asked for it.
     pub stored: Option<Stored>,

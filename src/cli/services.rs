@@ -102,19 +102,13 @@ impl Services {
 impl Register {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let from_flags = self.name.filter(|name| !name.is_empty()).map(|name| {
-            let mut service = json!({
+            json!({
                 "Name": name, "ID": self.id, "Kind": self.kind, "Tags": self.tag,
                 "Address": self.address, "Port": self.port, "SocketPath": self.socket,
                 "Meta": BTreeMap::from_iter(self.meta),
                 "TaggedAddresses": BTreeMap::from_iter(self.tagged_address),
-            });
-            // Agents of 0.8 refuse even an empty list.
-            if let Value::Object(fields) = &mut service
-                && let Some(ports) = self.ports
-            {
-                fields.insert("Ports".to_owned(), ports);
-            }
-            service
+                "Ports": self.ports,
+            })
         });
         let services = definitions(from_flags, "-name", &self.files)?;
         let (client, params) = (self.server.agent.client(&world.env)?, self.server.params());

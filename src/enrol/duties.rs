@@ -11,7 +11,6 @@ use quorate_base::log::{debug, info};
 use quorate_base::tls::{Registry, Step, sha256};
 use quorate_base::types::{NodeId, NodeName, Warning};
 use quorate_state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record};
-use quorate_state::releases::V0_9;
 use quorate_state::{Command, Deregistration, State};
 
 use super::rights::Alignment;
@@ -139,7 +138,7 @@ impl Issuer {
             .filter(|file| is_leader && file.step() == Step::Done && !file.previous_was_stolen);
         let own: Vec<_> = secret.iter().flat_map(|secret| secret.chain()).collect();
         let is_recorded = own.iter().all(|link| state.server_chain().contains(link));
-        if !is_recorded && state.recorded_version() >= Some(V0_9) {
+        if !is_recorded {
             self.change(server, Change::ExtendServerChain(own)).await?;
             info!(target: "agent.server", "recorded a rotation of the secret file");
         }

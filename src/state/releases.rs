@@ -5,11 +5,10 @@ use super::{
     Command, PreparedWrite, Query, RestoreStep, TxnOp, Version, acl, enrolment, operator_limits,
 };
 
-pub const V0_8: Version = Version::new(0, 8);
 pub const V0_9: Version = Version::new(0, 9);
 
 /// The previous release. An agent talks to no older one, so the tables do not tell older ones apart.
-pub const OLDEST: Version = V0_8;
+pub const OLDEST: Version = V0_9;
 
 /// The last release that added a command, or a rule that depends on the cluster version. A leader
 /// records no later version, because that would keep out servers that can apply the whole log.
@@ -33,17 +32,17 @@ pub fn command_since(command: &Command) -> Version {
         | Command::KvLock { .. }
         | Command::SetCoordinates(_)
         | Command::FireEvent(_)
-        | Command::FireEventKeepingOlder(_) => V0_8,
+        | Command::FireEventKeepingOlder(_) => V0_9,
         Command::RaiseVersion(version) => *version,
-        Command::Txn(ops) => ops.iter().map(operation_since).fold(V0_8, Version::max),
+        Command::Txn(ops) => ops.iter().map(operation_since).fold(V0_9, Version::max),
         Command::Restore { step, .. } => match step {
             RestoreStep::Begin
             | RestoreStep::Chunk(_)
             | RestoreStep::Commit
             | RestoreStep::Abort
             | RestoreStep::Append(_)
-            | RestoreStep::Finish { .. } => V0_8,
-            RestoreStep::Skip(_) => V0_9,
+            | RestoreStep::Finish { .. }
+            | RestoreStep::Skip(_) => V0_9,
         },
         Command::Acl(change) => match *change.0 {
             acl::Change::Create(_)
@@ -53,7 +52,7 @@ pub fn command_since(command: &Command) -> Version {
             | acl::Change::SetDefault(_)
             | acl::Change::Replicate(_)
             | acl::Change::DeleteLocalMethod(_)
-            | acl::Change::SetPrimary(_) => V0_8,
+            | acl::Change::SetPrimary(_) => V0_9,
         },
         Command::Enrolment(command) => match *command.change {
             enrolment::Change::AddCa { .. }
@@ -67,19 +66,19 @@ pub fn command_since(command: &Command) -> Version {
             | enrolment::Change::ReplaceWithId(..)
             | enrolment::Change::ForgetWithId(..)
             | enrolment::Change::ReplaceWithContact(..)
-            | enrolment::Change::LinkCa { .. } => V0_8,
-            enrolment::Change::SetGroup(..)
+            | enrolment::Change::LinkCa { .. }
+            | enrolment::Change::SetGroup(..)
             | enrolment::Change::ExtendServerChain(_)
             | enrolment::Change::NoteRotation(_)
             | enrolment::Change::NoteMeeting(..) => V0_9,
         },
         Command::Prepared(write) => match write.0 {
-            PreparedWrite::Create(_) | PreparedWrite::Update(_) | PreparedWrite::Delete(_) => V0_8,
+            PreparedWrite::Create(_) | PreparedWrite::Update(_) | PreparedWrite::Delete(_) => V0_9,
         },
         Command::SetLimits(change) => match *change.0 {
             operator_limits::Change::Quota(_)
             | operator_limits::Change::Rates(..)
-            | operator_limits::Change::Follow(_) => V0_8,
+            | operator_limits::Change::Follow(_) => V0_9,
         },
     }
 }
@@ -87,8 +86,31 @@ pub fn command_since(command: &Command) -> Version {
 /// The first version that can read a section of a backup.
 pub(crate) const fn section_since(section: Section) -> Version {
     match section {
-        Section::Groups | Section::ServerChain => V0_9,
-        _ => V0_8,
+        Section::Kv
+        | Section::Nodes
+        | Section::Removals
+        | Section::Autopilot
+        | Section::Catalog
+        | Section::Sessions
+        | Section::Locks
+        | Section::Coordinates
+        | Section::Events
+        | Section::Restores
+        | Section::Acls
+        | Section::Enrolment
+        | Section::Prepared
+        | Section::AclSource
+        | Section::GivenCas
+        | Section::Granted
+        | Section::AclLineage
+        | Section::Limits
+        | Section::EnrolledIds
+        | Section::Version
+        | Section::Contacts
+        | Section::CaLinks
+        | Section::Groups
+        | Section::ServerChain
+        | Section::Namesakes => V0_9,
     }
 }
 
@@ -98,7 +120,7 @@ const fn operation_since(operation: &TxnOp) -> Version {
         | TxnOp::Node { .. }
         | TxnOp::Service { .. }
         | TxnOp::Check { .. }
-        | TxnOp::EndSession(_) => V0_8,
+        | TxnOp::EndSession(_) => V0_9,
     }
 }
 
@@ -126,6 +148,6 @@ pub const fn query_since(query: &Query) -> Version {
         | Query::Acl(_)
         | Query::Prepared(_)
         | Query::HeldKeys { .. }
-        | Query::EventsNamed(_) => V0_8,
+        | Query::EventsNamed(_) => V0_9,
     }
 }

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-IMAGE = "registry.example/quorate:0.9.0"
+IMAGE = "registry.example/quorate:0.10.0"
 RELEASED_IMAGE = "registry.example/quorate:released"
 RELEASED_COMMIT = (ROOT / "tests/released/commit").read_text().strip()
 # Seconds until a wait counts as a hang. Chosen: several rollouts on a busy machine.

@@ -282,9 +282,6 @@ class Released(Case):
         run("tar", "-xf", self.folder / "old.tar", "-C", self.old)
 
     def test_values_give_the_same_objects(self) -> None:
-        # The release's time for a stop could cut the last backup off.
-        helpers = self.old / "templates/_helpers.tpl"
-        helpers.write_text(helpers.read_text().replace("GracePeriodSeconds: 35", "GracePeriodSeconds: 50"))
         for values in (
             [],
             [CLIENTS, (HERE / "all-values.yaml").read_text()],

@@ -150,6 +150,32 @@ async fn data_directories_of_version_0_8_open_whole() {
     open_data_directories("15f24822").await;
 }
 
+#[tokio::test]
+async fn data_directories_of_version_0_9_open_whole() {
+    open_data_directories("539c0a04").await;
+}
+
+/// The client `c4` belongs to a stored group, whose token is in `stored.token`.
+#[tokio::test]
+async fn stored_group_of_version_0_9_keeps_its_client_and_admits_another() {
+    let stored = Stored::unpack("539c0a04").await;
+    let agents = stored.primary(&[]);
+    let token = stored.world.path("stored.token");
+    let token = format!("-join-token-file={}", token.display());
+    let flags = [stored.world.list(1..=3), vec![token]].concat();
+    let written = format!("after-the-upgrade?token={}", stored.root);
+    // The group admits only the addresses that its data was made at, so a key is all that `c4` has.
+    stored.agent(8, "c4", &flags).write(&written, "x").await;
+    let groups = stored.get(&agents[0], "secure-join/groups").await;
+    assert_eq!(groups[0]["Nodes"], 1, "{groups:#}");
+
+    let name = groups[0]["Name"].as_str().unwrap();
+    let path = format!("/v1/secure-join/group/{name}?token={}", stored.root);
+    let network = serde_json::json!({"Networks": [stored.world.addr(9).to_string()]});
+    assert_eq!(agents[0].put(&path, &network.to_string()).await.0, 200);
+    stored.agent(9, "c5", &flags).write(&written, "x").await;
+}
+
 #[expect(clippy::cognitive_complexity, reason = "assertions count as branches")]
 async fn open_data_directories(commit: &str) {
     let stored = Stored::unpack(commit).await;
@@ -215,6 +241,11 @@ async fn backup_of_version_0_8_restores_whole() {
     restore_saved_snapshot("15f24822").await;
 }
 
+#[tokio::test]
+async fn backup_of_version_0_9_restores_whole() {
+    restore_saved_snapshot("539c0a04").await;
+}
+
 async fn restore_saved_snapshot(commit: &str) {
     let mut stored = Stored::unpack(commit).await;
     let server = stored.empty_server(&["-bootstrap"]);
@@ -243,6 +274,11 @@ async fn encrypted_backup_of_version_0_8_restores_whole() {
 }
 
 #[tokio::test]
+async fn encrypted_backup_of_version_0_9_restores_whole() {
+    restore_from_store("539c0a04", "bucket").await;
+}
+
+#[tokio::test]
 async fn scheduled_backup_of_version_0_7_restores_whole() {
     restore_from_store("21413b87", "store").await;
 }
@@ -250,6 +286,11 @@ async fn scheduled_backup_of_version_0_7_restores_whole() {
 #[tokio::test]
 async fn scheduled_backup_of_version_0_8_restores_whole() {
     restore_from_store("15f24822", "store").await;
+}
+
+#[tokio::test]
+async fn scheduled_backup_of_version_0_9_restores_whole() {
+    restore_from_store("539c0a04", "store").await;
 }
 
 async fn restore_from_store(commit: &str, folder: &str) {
@@ -291,6 +332,11 @@ async fn store_of_version_0_8_restores_at_bootstrap() {
 }
 
 #[tokio::test]
+async fn store_of_version_0_9_restores_at_bootstrap() {
+    restore_at_bootstrap("539c0a04", "store").await;
+}
+
+#[tokio::test]
 async fn servers_of_version_0_7_go_on_using_their_store() {
     use_store("21413b87").await;
 }
@@ -298,6 +344,11 @@ async fn servers_of_version_0_7_go_on_using_their_store() {
 #[tokio::test]
 async fn servers_of_version_0_8_go_on_using_their_store() {
     use_store("15f24822").await;
+}
+
+#[tokio::test]
+async fn servers_of_version_0_9_go_on_using_their_store() {
+    use_store("539c0a04").await;
 }
 
 async fn use_store(commit: &str) {

@@ -1,13 +1,13 @@
 //! A live agent that is older than the previous release is refused by name, and harms nobody.
 //!
-//! `QUORATE_TOO_OLD` is the path of such a program, of version 0.7.
+//! `QUORATE_TOO_OLD` is the path of such a program, of version 0.8.
 
 use serde_json::Value;
 
 use crate::support::{Agent, SOON, World, eventually, our_program, ready, vote};
 
 fn too_old() -> String {
-    std::env::var("QUORATE_TOO_OLD").expect("the path of the program of version 0.7")
+    std::env::var("QUORATE_TOO_OLD").expect("the path of the program of version 0.8")
 }
 
 /// The line of an agent's warning with this code.
@@ -22,7 +22,7 @@ async fn warning(agent: &Agent, code: &str) -> Option<String> {
 async fn warns(agent: &Agent, code: &str, name: &str) {
     eventually(&format!("{code} names {name}"), || async {
         let line = warning(agent, code).await?;
-        line.contains(&format!("{name} (0.7.")).then_some(())
+        line.contains(&format!("{name} (0.8.")).then_some(())
     })
     .await;
 }
@@ -43,7 +43,7 @@ async fn restart_as(agent: &mut Agent, program: &str) {
 }
 
 #[tokio::test]
-#[ignore = "takes the program of version 0.7: just before-release"]
+#[ignore = "takes the program of version 0.8: just before-release"]
 async fn old_server_and_client_are_refused_by_name_until_they_are_upgraded() {
     let (world, older) = (World::new(), World::of(&too_old()));
     let leader = world.agent(1, &["-server", "-bootstrap-expect=1", SOON]);
@@ -53,7 +53,7 @@ async fn old_server_and_client_are_refused_by_name_until_they_are_upgraded() {
     let mut old_client = older.agent(3, &[join]);
     warns(&leader, "agent-too-old", "n2").await;
     warns(&leader, "agent-too-old", "n3").await;
-    let refusal = "but this server works only with 0.8 or later; upgrade n3";
+    let refusal = "but this server works only with 0.9 or later; upgrade n3";
     old_client.logged(refusal).await;
 
     // The leader considers all servers in each round, so it would have added the old one first.
@@ -85,7 +85,7 @@ async fn old_server_and_client_are_refused_by_name_until_they_are_upgraded() {
 }
 
 #[tokio::test]
-#[ignore = "takes the program of version 0.7: just before-release"]
+#[ignore = "takes the program of version 0.8: just before-release"]
 async fn lone_new_server_takes_no_part_in_an_old_cluster_and_can_go_back() {
     let world = World::of(&too_old());
     let mut servers = world.servers(3, &[SOON]);
@@ -108,5 +108,5 @@ async fn lone_new_server_takes_no_part_in_an_old_cluster_and_can_go_back() {
     restart_as(&mut servers[2], &too_old()).await;
     ready(&servers[2]).await;
     assert_eq!(servers[2].read("k").await, (200, "2".to_owned()));
-    read_fails(&client, "to 0.8 or later").await;
+    read_fails(&client, "to 0.9 or later").await;
 }

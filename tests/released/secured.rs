@@ -78,24 +78,27 @@ pub(super) async fn enrol(program: &str, world: &World, n: u8, server: &Agent) -
     client
 }
 
+/// Starts a client of `program` with the token of a stored group and the service `web`.
+pub(super) async fn member_of(program: &str, world: &World, n: u8, group: &Value) -> Agent {
+    let own = client_flags(world, group["Token"].as_str().unwrap());
+    let service = vec![r#"-hcl=services { name = "web" }"#.to_owned()];
+    let flags = [world.flags(n), own, service].concat();
+    let client = Agent::start_program(program, world.addr(n), flags);
+    client.write("before", "1").await;
+    client
+}
+
 /// Starts the three servers and the client whose data of version 0.3 is unpacked in the world.
-fn resume(world: &World, recorded: &Value, expect: u8) -> [Agent; 4] {
+fn resume(world: &World, recorded: &Value) -> [Agent; 4] {
     // The client's certificate lasts three days, so the agents go on when they were stopped.
     let now = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_secs()).unwrap();
     let env = Clock::new(world).env(recorded["stopped_at"].as_i64().unwrap() + 10 - now);
-    let role = ["-server".to_owned(), format!("-bootstrap-expect={expect}")];
+    let role = ["-server".to_owned(), "-bootstrap-expect=3".to_owned()];
     let server = [&role[..], &server_flags(world), &world.list(1..=3)].concat();
     // This token is spent, so the client must use what its enrolment has stored.
     let client = client_flags(world, recorded["join_token"].as_str().unwrap());
     [(1, &server), (2, &server), (3, &server), (4, &client)]
         .map(|(n, flags)| world.agent_in(n, &words(flags), env.clone()))
-}
-
-/// Starts three servers and a client whose cluster has recorded no version. Their data has none, and
-/// a leader of 0.8 records none while there are fewer servers than `bootstrap_expect`.
-pub(super) async fn without_recorded_version(world: &World) -> Vec<Agent> {
-    let recorded = unpacked(world, "b9d64a6a", "responses.json").await;
-    resume(world, &recorded, 4).into()
 }
 
 /// Creates a token through an agent, and checks that it has just its rights and ends when deleted.
@@ -138,7 +141,7 @@ async fn data_directories_of_version_0_3_open_whole() {
     // Version 0.3 did not record which CAs a client has, so the client soon renews to say so.
     let record = recorded["enrolment"]["/v1/secure-join/nodes"][0].as_object_mut();
     record.unwrap().remove("RenewTime").unwrap();
-    let mut agents = resume(&world, &recorded, 3);
+    let mut agents = resume(&world, &recorded);
 
     for is_restart in [false, true] {
         assert_cluster(&mut agents, &recorded, is_restart).await;

@@ -14,10 +14,9 @@ use crate::support::{
 };
 
 /// The version of the previous release.
-const PREVIOUS: &str = "0.8";
-/// The cluster version once all servers are upgraded.
+const PREVIOUS: &str = "0.9";
+/// The cluster version once all servers are upgraded. This release adds no command to the log.
 const UPGRADED: &str = "0.9";
-/// A feature that needs that version.
 const GROUP: &str = "/v1/secure-join/group/web";
 
 fn released() -> String {
@@ -172,9 +171,8 @@ async fn restarted_under_writes(
     written.longest
 }
 
-/// Upgrades three servers and a client of the released program, with a way back in between. They begin
-/// with the cluster version `before`, and end with `after`.
-async fn upgrade(agents: &mut [Agent], before: &str, after: &str) {
+/// Upgrades three servers and a client of the released program, with a way back in between.
+async fn upgrade(agents: &mut [Agent]) {
     for agent in &*agents {
         agent.write("before", "1").await;
     }
@@ -186,11 +184,10 @@ async fn upgrade(agents: &mut [Agent], before: &str, after: &str) {
         !own.starts_with(PREVIOUS),
         "raise the version in Cargo.toml"
     );
-    has_cluster_version(&agents[0], before).await;
+    has_cluster_version(&agents[0], PREVIOUS).await;
     let holder = &lock(&agents[0], "held").await;
 
     restarted_under_writes(agents, 2, our_program(), "begun", holder).await;
-    new_feature_needs_the_upgrade(&agents[0]).await;
     restarted_under_writes(agents, 2, &released(), "undone", holder).await;
     let upgrade = restarted_under_writes(agents, 4, our_program(), "upgrade", holder).await;
     let plain = restarted_under_writes(agents, 4, our_program(), "again", holder).await;
@@ -199,7 +196,7 @@ async fn upgrade(agents: &mut [Agent], before: &str, after: &str) {
         plain + Duration::from_millis(500),
         Duration::from_secs(4),
     );
-    has_cluster_version(&agents[0], after).await;
+    has_cluster_version(&agents[0], UPGRADED).await;
     eventually("all say that they are new", || async {
         let (_, body) = agents[3].try_get("/v1/agent/members").await?;
         (body.matches(&format!(":{own}\"")).count() == 4).then_some(())
@@ -213,20 +210,24 @@ async fn secured_cluster_is_upgraded_one_agent_at_a_time_and_no_write_or_lock_is
     let world = World::of(&released());
     let mut agents = secured::servers(&world, &released()).await;
     agents.push(secured::enrol(&released(), &world, 4, &agents[0]).await);
-    upgrade(&mut agents, PREVIOUS, UPGRADED).await;
-    put(&agents[0], GROUP, &json!({"Networks": ["::1"]})).await;
+    let conditions = json!({"Networks": [world.addr(6).to_string()], "Services": ["web"]});
+    let group = put(&agents[0], GROUP, &conditions).await;
+    let member = secured::member_of(&released(), &world, 6, &group).await;
+    agents.push(member);
+    upgrade(&mut agents).await;
     // A scaling group may still start clients from the old image.
     secured::enrol(&released(), &world, 5, &agents[0]).await;
-}
 
-#[tokio::test]
-#[ignore = "takes the released program: just upgrade"]
-async fn secured_cluster_without_a_recorded_version_is_upgraded_in_the_same_way() {
-    let world = World::of(&released());
-    let mut agents = secured::without_recorded_version(&world).await;
-    // No record can be below 0.6, so the released program has inferred this one.
-    // While a server is missing, the new program records no later version than the previous one.
-    upgrade(&mut agents, "0.5", PREVIOUS).await;
+    // The group's member has stayed on the released program.
+    let found = agents[0].get_json("/v1/health/service/web?passing").await;
+    assert_eq!(found[0]["Node"]["Node"], "n6");
+    let mut repeated = conditions;
+    repeated["ReplaceConditions"] = true.into();
+    let same = put(&agents[0], GROUP, &repeated).await;
+    assert_eq!(
+        (&same["Token"], &same["Running"]),
+        (&group["Token"], &json!(1))
+    );
 }
 
 #[tokio::test]
@@ -239,40 +240,34 @@ async fn new_client_enrols_and_works_with_released_servers() {
     use_sessions_and_services(&client, &holder).await;
     secured::use_acls(&client).await;
 
-    // The released servers keep named ports, and serve the default one.
     let ports = json!([
         {"Name": "grpc", "Port": 81, "Default": false},
         {"Name": "http", "Port": 80, "Default": true},
     ]);
     let service = json!({"Name": "several", "Ports": ports});
     put(&client, "/v1/agent/service/register", &service).await;
-    let path = "/v1/health/service/several";
-    assert_eq!(client.get_json(path).await[0]["Service"]["Ports"], ports);
-    assert_eq!(servers[0].get_json(path).await[0]["Service"]["Port"], 80);
+    let found = servers[0].get_json("/v1/health/service/several").await;
+    assert_eq!(found[0]["Service"]["Ports"], ports);
 }
 
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
-async fn reason_of_a_new_client_without_gossip_does_no_harm_to_released_servers() {
+async fn reason_of_a_new_client_without_gossip_reaches_released_servers() {
     let world = World::of(&released());
     let servers = secured::servers(&world, &released()).await;
     let flags = secured::new_client_flags(&world, 4, &servers[0]).await;
     // It enrols, and then looks for gossip at a port that the servers do not use.
-    let mistake = ["-serf-lan-port=9301", "-log-level=debug"].map(str::to_owned);
+    let mistake = ["-serf-lan-port=9301".to_owned()];
     let mistaken = [flags.as_slice(), &mistake].concat();
     let mut client = Agent::start_program(our_program(), world.addr(4), mistaken);
-    client
-        .logged("no server has taken this client's reason")
-        .await;
-
-    let why = client.get_json("/v1/agent/why").await;
-    assert_eq!(why["Code"], "peers-unreachable");
-    for server in &servers {
-        server.write("meanwhile", "1").await;
-        let fleet = server.get_json("/v1/operator/fleet").await;
-        assert_eq!(fleet["Agents"], 3);
-        assert!(!fleet.to_string().contains("peers-unreachable"), "{fleet}");
-    }
+    eventually("the servers know the reason", || async {
+        let fleet = servers[0].get_json("/v1/operator/fleet").await;
+        fleet
+            .to_string()
+            .contains("peers-unreachable")
+            .then_some(())
+    })
+    .await;
 
     client.kill().await;
     let repaired = Agent::start_program(our_program(), world.addr(4), flags);
@@ -350,11 +345,6 @@ async fn backups_go_on_through_an_upgrade_and_restore_a_later_loss() {
     elsewhere.recover(1, "").await;
     assert_eq!(first_answer(&new[0], "before").await, "1");
     assert_eq!(first_answer(&new[0], "after").await, "2");
-}
-
-async fn new_feature_needs_the_upgrade(server: &Agent) {
-    let (status, body) = server.put(GROUP, r#"{"Networks": ["::1"]}"#).await;
-    assert!(status != 200 && body.contains("upgrade"), "{body}");
 }
 
 async fn has_cluster_version(server: &Agent, version: &str) {

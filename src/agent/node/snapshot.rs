@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use quorate_api::ApiCaller;
 use quorate_api::node::{Chunks, Read, StreamedKeys};
-use quorate_api::{ApiCaller, ErrorKind};
 use quorate_base::types::chain;
 use quorate_http::{Consistency, NodeError, SnapshotDownload};
 use quorate_server::protocol::call;
@@ -41,11 +41,7 @@ pub(super) async fn stream_keys(
         min_index: None,
         wait: Duration::ZERO,
     });
-    let offered = match node.ask(call).await {
-        Err(error) if error.kind() == ErrorKind::TooOld => None,
-        offered => offered?,
-    };
-    let Some(offered) = offered else {
+    let Some(offered) = node.ask(call).await? else {
         return Ok(None);
     };
     let (server, id) = offered.source;

@@ -10,10 +10,8 @@ use quorate_backup::{Backup, Manifest, Name, Server};
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, RaftId};
-use quorate_server::protocol::cluster_version::cluster_version;
 use quorate_server::serve::backups::Stores;
 use quorate_state::enrolment::Record;
-use quorate_state::releases::V0_9;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -193,9 +191,6 @@ impl<'a> Observer<'a> {
             knew_of_backup: lock(&components.backups.finding).knows_of_backup(),
             bootstrap_obstacle,
             manifest,
-            needs_signature: components
-                .raft()
-                .is_some_and(|raft| cluster_version(&raft.shared_state()) >= V0_9),
             answer,
             stored: None,
             cloud: None,

@@ -20,11 +20,10 @@ use quorate_base::types::{Member, NodeId, Warning, WarningCode, short_list};
 use quorate_gossip::members::alive_servers;
 use quorate_gossip::{Gossip, StoredMembers};
 use quorate_raft::Raft;
-use quorate_server::protocol::{call, upgrade};
+use quorate_server::protocol::call;
 use quorate_server::rpc::Pool;
 use quorate_server::serve::admitted::AdmittedServers;
 use quorate_state::SERF_HEALTH;
-use quorate_state::releases::V0_9;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -193,7 +192,7 @@ impl ServerAdmission {
             if !self.kept_out().is_empty() {
                 let admitted = self.admitted().unwrap_or_default();
                 let others =
-                    recent_servers(gossip, |server| admitted.contains(&server.info.node_id));
+                    other_server_ports(gossip, |server| admitted.contains(&server.info.node_id));
                 self.inputs.admitted.add(admitted_by(&others, pool).await);
             }
             let is_kept_out = self.ask_whether_kept_out().await;
@@ -287,13 +286,6 @@ fn servers_among(gossip: &Gossip, members: &[NodeId]) -> Vec<NodeId> {
     members.iter().copied().filter(is_server).collect()
 }
 
-/// The server ports of the other live servers whose version knows admission, and that are `wanted`.
-fn recent_servers(gossip: &Gossip, wanted: impl Fn(&Member) -> bool) -> Vec<SocketAddr> {
-    other_server_ports(gossip, |server| {
-        !upgrade::is_before(V0_9, server) && wanted(server)
-    })
-}
-
 fn cluster_servers(gossip: &Gossip) -> Vec<SocketAddr> {
-    recent_servers(gossip, |server| server.info.cluster.is_some())
+    other_server_ports(gossip, |server| server.info.cluster.is_some())
 }

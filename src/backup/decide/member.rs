@@ -24,7 +24,7 @@ impl Observed {
     pub(super) fn as_member(&self, member: &Member, manifest: &Manifest) -> Step {
         let is_own = manifest.cluster == member.cluster;
         let is_listed = is_own && manifest.servers.iter().any(|listed| listed.is(&self.own));
-        let is_trusted = manifest.is_signed || !self.needs_signature || member.is_fenced;
+        let is_trusted = manifest.is_signed || member.is_fenced;
         // The manifest forgets old predecessors, so a fence ends only once the manifest lists this server.
         let is_replaced = is_trusted && manifest.has_replaced(member.cluster, &self.own)
             || member.is_fenced && !is_listed;

@@ -42,7 +42,7 @@ pub struct Member {
     pub cluster: ClusterId,
     /// The servers of this cluster that answer, including this one.
     pub servers: Vec<Survivor>,
-    /// Those that answer, but do not describe their data, as those of version 0.8.
+    /// Those that answer, but do not describe their data.
     pub unasked: Vec<String>,
     /// A cluster with a leader that has replaced this one.
     pub successor: Option<ClusterId>,

@@ -67,16 +67,13 @@ fn cluster_that_was_declared_lost_stops_serving() {
 }
 
 #[test]
-fn unsigned_manifest_stops_only_a_cluster_that_may_have_servers_of_0_8() {
+fn unsigned_manifest_stops_no_cluster() {
     let forged = Manifest {
         is_signed: false,
         phase: lost(),
         ..serving()
     };
-    let mut observed = leading(LEADER, forged.clone());
-    assert_eq!(written(&observed), serving());
-    observed.needs_signature = false;
-    assert_eq!(decide(&observed), Stage::Fence(true));
+    assert_eq!(written(&leading(LEADER, forged.clone())), serving());
 
     // The leader's entry as a rival must not vouch for the rest of the record.
     let replaced = Manifest {

@@ -125,7 +125,6 @@ fn observed(mut present: Vec<Server>, member: Option<Member>, manifest: Manifest
         knew_of_backup: true,
         bootstrap_obstacle: None,
         manifest: Some(manifest),
-        needs_signature: true,
         answer: Answer::Pending,
         stored: Some(Stored {
             backups: [40, 50].map(|index| backup(OWN, index).name).into(),

@@ -13,8 +13,6 @@ use crate::host::Stream;
 
 /// The ALPN name that selects enrolment on the server port.
 pub(super) const PROTOCOL: &[u8] = b"quorate-enrol/2";
-/// A server of 0.8 recognizes an enrolment by this name, and then selects [`PROTOCOL`].
-const MARK_FOR_0_8: &[u8] = b"quorate-enrol/1";
 
 /// An encrypted connection for one enrolment.
 #[derive(Debug)]
@@ -75,7 +73,7 @@ impl Tls {
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_no_client_auth();
         config.resumption = Resumption::disabled();
-        config.alpn_protocols = vec![PROTOCOL.to_vec(), MARK_FOR_0_8.to_vec()];
+        config.alpn_protocols = vec![PROTOCOL.to_vec()];
         let name = self.material.load().server_name.clone();
         let stream = connect(Arc::new(config), name, stream).await?;
         let (_, session) = stream.get_ref();

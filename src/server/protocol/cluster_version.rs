@@ -5,8 +5,8 @@
 //! Once all servers announce a later version, the leader records that version in the log. It waits
 //! while there are fewer than `bootstrap_expect`, because an old server may be about to return.
 //!
-//! A cluster may have no record, or an old one: 0.8 records nothing while servers are missing, and older
-//! data opens too. It then counts as [`OLDEST`]. That floor applies only here, because the state machine
+//! A cluster may have no record, or an old one, because the data of every release opens.
+//! It then counts as [`OLDEST`]. That floor applies only here, because the state machine
 //! must apply each entry as every other release does.
 
 use quorate_api::NodeError;
@@ -54,6 +54,8 @@ pub fn check(command: &Command, raft: &Raft, gossip: &Gossip) -> Result<(), Node
 pub struct Versions {
     cluster: Version,
     recorded: Option<Version>,
+    /// [`NEWEST_IN_LOG`], except in tests.
+    newest: Version,
     servers: Vec<Server>,
     /// Whether there are at least `bootstrap_expect` servers.
     is_complete: bool,
@@ -87,6 +89,7 @@ impl Versions {
         Self {
             cluster: cluster_version(state),
             recorded: state.recorded_version(),
+            newest: NEWEST_IN_LOG,
             is_complete: servers.len() >= expected(members).unwrap_or(0),
             servers,
             is_applied: true,
@@ -97,7 +100,7 @@ impl Versions {
     /// [`OLDEST`], because it could not take part with less.
     pub fn to_record(&self) -> Option<Version> {
         let limit = if self.is_complete {
-            NEWEST_IN_LOG
+            self.newest
         } else {
             OLDEST
         };
@@ -115,10 +118,7 @@ impl Versions {
     pub fn required(&self) -> Version {
         let known = self.servers.iter().filter_map(|server| server.version);
         let oldest = known.min().filter(|_| self.is_complete || !self.is_applied);
-        oldest
-            .unwrap_or(OLDEST)
-            .min(NEWEST_IN_LOG)
-            .max(self.cluster)
+        oldest.unwrap_or(OLDEST).min(self.newest).max(self.cluster)
     }
 
     fn all_run(&self, needed: Version) -> bool {
@@ -163,7 +163,6 @@ pub(super) mod tests {
     use quorate_base::types::MemberStatus;
     use quorate_base::types::testing::server;
     use quorate_raft::Peer;
-    use quorate_state::releases::V0_8;
     use quorate_state::testing::after;
 
     use super::*;
@@ -195,10 +194,14 @@ pub(super) mod tests {
     fn versions(builds: &[&str], log: &[Command]) -> Versions {
         let member = |(number, build): (u8, &&str)| running(number, build, MemberStatus::Alive);
         let members: Vec<Member> = (1..).zip(builds).map(member).collect();
-        Versions::new(&members, &[peer(1), peer(2), peer(3)], &after(log))
+        Versions {
+            newest: NEXT,
+            ..Versions::new(&members, &[peer(1), peer(2), peer(3)], &after(log))
+        }
     }
 
-    const NEXT: Version = Version::new(0, 9);
+    /// Stands for a release that has added a command.
+    const NEXT: Version = Version::new(0, 10);
 
     #[test]
     fn newest_version_is_that_of_the_last_command_and_not_above_this_build() {
@@ -211,18 +214,18 @@ pub(super) mod tests {
 
     #[test]
     fn release_without_a_new_command_keeps_no_server_out() {
-        let upgraded = versions(&["0.10.0"; 3], &[Command::RaiseVersion(NEXT)]);
+        let upgraded = versions(&["0.11.0"; 3], &[Command::RaiseVersion(NEXT)]);
         assert_eq!((upgraded.to_record(), upgraded.required()), (None, NEXT));
-        assert_eq!(versions(&["0.10.0"; 3], &[]).to_record(), Some(NEXT));
+        assert_eq!(versions(&["0.11.0"; 3], &[]).to_record(), Some(NEXT));
     }
 
     #[test]
     fn cluster_without_a_record_or_with_an_old_one_has_the_oldest_version() {
         for log in [&[][..], &[Command::RaiseVersion(Version::new(0, 6))]] {
-            let one_known = versions(&["0.9.0"], log);
+            let one_known = versions(&["0.10.0"], log);
             assert_eq!(one_known.cluster, OLDEST);
             assert_eq!(one_known.to_record(), Some(OLDEST));
-            let one_too_old = versions(&["0.9.0", "0.9.0", "0.7.0"], log);
+            let one_too_old = versions(&["0.10.0", "0.10.0", "0.8.0"], log);
             assert_eq!(one_too_old.required(), OLDEST);
             assert_eq!(one_too_old.to_record(), None);
         }
@@ -230,26 +233,29 @@ pub(super) mod tests {
 
     #[test]
     fn version_is_recorded_once_every_server_is_known_to_run_it() {
-        let log = [Command::RaiseVersion(V0_8)];
+        let log = [Command::RaiseVersion(OLDEST)];
         let found = |builds: &[&str]| versions(builds, &log);
         let refusal = |builds: &[&str]| found(builds).refusal(NEXT).to_string();
-        assert_eq!(found(&["0.9.0", "0.9.0", "0.8.0"]).to_record(), None);
-        assert!(refusal(&["0.9.0", "0.9.0", "0.8.0"]).ends_with("upgrade s3 first"));
-        assert_eq!(found(&["0.9.0", "0.9.0"]).to_record(), None);
-        assert!(refusal(&["0.9.0", "0.9.0"]).contains("upgrade s3 (or start it"));
+        assert_eq!(found(&["0.10.0", "0.10.0", "0.9.0"]).to_record(), None);
+        assert!(refusal(&["0.10.0", "0.10.0", "0.9.0"]).ends_with("upgrade s3 first"));
+        assert_eq!(found(&["0.10.0", "0.10.0"]).to_record(), None);
+        assert!(refusal(&["0.10.0", "0.10.0"]).contains("upgrade s3 (or start it"));
 
-        let upgraded = found(&["0.9.0", "0.10.1", "1.0.0-rc1", "0.8.0"]);
+        let upgraded = found(&["0.10.0", "0.11.1", "1.0.0-rc1", "0.9.0"]);
         assert_eq!(upgraded.to_record(), Some(NEXT), "the fourth is no peer");
-        assert_eq!((upgraded.cluster, upgraded.required()), (V0_8, NEXT));
+        assert_eq!((upgraded.cluster, upgraded.required()), (OLDEST, NEXT));
     }
 
     #[test]
     fn last_old_server_can_be_replaced_with_the_old_version() {
-        let members = [1, 2].map(|number| running(number, "0.9.0", MemberStatus::Alive));
-        let state = after(&[Command::RaiseVersion(V0_8)]);
-        let two_of_three = Versions::new(&members, &[peer(1), peer(2)], &state);
+        let members = [1, 2].map(|number| running(number, "0.10.0", MemberStatus::Alive));
+        let state = after(&[Command::RaiseVersion(OLDEST)]);
+        let two_of_three = Versions {
+            newest: NEXT,
+            ..Versions::new(&members, &[peer(1), peer(2)], &state)
+        };
         assert_eq!(two_of_three.to_record(), None);
-        assert_eq!(two_of_three.required(), V0_8);
+        assert_eq!(two_of_three.required(), OLDEST);
         let refusal = two_of_three.refusal(NEXT).to_string();
         assert!(refusal.contains("bootstrap_expect"), "{refusal}");
         let lagging = Versions {
@@ -261,7 +267,7 @@ pub(super) mod tests {
 
     #[test]
     fn recorded_version_holds_whatever_servers_announce() {
-        let found = versions(&["0.9.0", "0.8.0"], &[Command::RaiseVersion(NEXT)]);
+        let found = versions(&["0.10.0", "0.9.0"], &[Command::RaiseVersion(NEXT)]);
         assert_eq!((found.cluster, found.required()), (NEXT, NEXT));
     }
 }

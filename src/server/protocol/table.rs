@@ -5,7 +5,7 @@ use quorate_api::enrolment::Operation;
 use quorate_api::{Edit, Replication};
 use quorate_base::acl::Level::{self, Read, Write};
 use quorate_base::acl::Resource::{self, Acl, Keyring, Operator};
-use quorate_state::releases::{V0_8, V0_9, query_since};
+use quorate_state::releases::{V0_9, query_since};
 use quorate_state::{Command, Version};
 
 use super::Request;
@@ -80,89 +80,97 @@ impl Request {
             | Self::BackupView
             | Self::CheckStore
             | Self::OwnAddresses(_)
-            | Self::Stopping(_)           => (V0_8, Direct, Server, None),
+            | Self::Stopping(_)
+            | Self::AdmittedServers
+            | Self::Survivor
+            | Self::SurvivorStep(..)      => (V0_9, Direct, Server, None),
             // The handlers of `Why` and `Report` decide how much each sender gets.
             Self::Why
             | Self::Report(_)
             | Self::Predecessors
-            | Self::Time                  => (V0_8, Direct, Agent, None),
-            Self::GossipKeys              => (V0_8, Direct, ServerOrEnrolled, None),
-            Self::AdmittedServers
-            | Self::Survivor
-            | Self::SurvivorStep(..)      => (V0_9, Direct, Server, None),
+            | Self::Time                  => (V0_9, Direct, Agent, None),
+            Self::GossipKeys              => (V0_9, Direct, ServerOrEnrolled, None),
             Self::AdmitServers(_)         => (V0_9, Direct, Rule(Operator, Write), None),
             // It affects only the writes of the node that asks.
-            Self::SyncEpoch               => (V0_8, Internal, Agent, None),
+            Self::SyncEpoch               => (V0_9, Internal, Agent, None),
             // No limit or missing right may suppress a line of the audit log.
-            Self::Audit(_)                => (V0_8, Control, Agent, None),
+            Self::Audit(_)                => (V0_9, Control, Agent, None),
 
             // The leader checks the command's own version against the cluster version.
-            Self::Write(command)          => (V0_8, Data, Content, Some(how_to_verify(command))),
+            Self::Write(command)          => (V0_9, Data, Content, Some(how_to_verify(command))),
             Self::Read(read)              => (query_since(&read.query), Data, Content, None),
-            Self::Select(select)          => (select.selection.plain_query().map_or(V0_8, query_since), Data, Content, None),
+            Self::Select(select)          => (select.selection.plain_query().map_or(V0_9, query_since), Data, Content, None),
             Self::StreamKeys(_)           => (V0_9, Data, Content, None),
-            Self::RenewSession(_)         => (V0_8, Data, Content, None),
+            Self::RenewSession(_)         => (V0_9, Data, Content, None),
             // A snapshot holds all secrets.
-            Self::SaveSnapshot(_)         => (V0_8, Data, Rule(Acl, Write), None),
+            Self::SaveSnapshot(_)         => (V0_9, Data, Rule(Acl, Write), None),
             // Only the caller that was admitted knows the random id.
             Self::Chunk { .. }
-            | Self::SnapshotChunk(_)      => (V0_8, Control, Anyone, None),
+            | Self::SnapshotChunk(_)      => (V0_9, Control, Anyone, None),
 
-            Self::Leader | Self::Peers    => (V0_8, Control, Anyone, None),
-            Self::Removal(_)              => (V0_8, Internal, Anyone, None),
+            Self::Leader | Self::Peers    => (V0_9, Control, Anyone, None),
+            Self::Removal(_)              => (V0_9, Internal, Anyone, None),
             Self::RaftConfiguration { .. }
-            | Self::Limits(_)             => (V0_8, Control, ServerOrRule(Operator, Read), None),
+            | Self::Limits(_)             => (V0_9, Control, ServerOrRule(Operator, Read), None),
             Self::Autopilot
             | Self::Backups
             | Self::Warnings
-            | Self::Fleet(_)              => (V0_8, Control, Rule(Operator, Read), None),
+            | Self::Fleet(_)              => (V0_9, Control, Rule(Operator, Read), None),
             Self::RemovePeer(_)
             | Self::RemoveServer { .. }
-            | Self::TransferLeader(_)     => (V0_8, Control, Rule(Operator, Write), VOTERS),
+            | Self::TransferLeader(_)     => (V0_9, Control, Rule(Operator, Write), VOTERS),
 
-            Self::Resolve(None)           => (V0_8, Control, ServerOrToken, None),
-            Self::Resolve(Some(_))        => (V0_8, Control, Rule(Acl, Read), None),
+            Self::Resolve(None)           => (V0_9, Control, ServerOrToken, None),
+            Self::Resolve(Some(_))        => (V0_9, Control, Rule(Acl, Read), None),
             Self::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
-                                          => (V0_8, Data, Anyone, ACLS),
-            Self::Acl(Edit::Logout)       => (V0_8, Data, Token, ACLS),
-            Self::Acl(_)                  => (V0_8, Data, Rule(Acl, Write), ACLS),
+                                          => (V0_9, Data, Anyone, ACLS),
+            Self::Acl(Edit::Logout)       => (V0_9, Data, Token, ACLS),
+            Self::Acl(_)                  => (V0_9, Data, Rule(Acl, Write), ACLS),
             // It carries its own token, which decides how much it gets.
             Self::PullAcls(_)
-            | Self::AskPrimary(_)         => (V0_8, Data, Anyone, None),
+            | Self::AskPrimary(_)         => (V0_9, Data, Anyone, None),
             Self::Replication(Replication::Status | Replication::Setting)
-                                          => (V0_8, Control, Anyone, None),
+                                          => (V0_9, Control, Anyone, None),
             Self::Replication(Replication::Accept)
-                                          => (V0_8, Control, Rule(Acl, Write), COPY),
+                                          => (V0_9, Control, Rule(Acl, Write), COPY),
 
             Self::Enrolment(operation) => match operation {
                 Operation::Roots
                 | Operation::Digests
-                | Operation::HasOtherCas(..) => (V0_8, Internal, Anyone, None),
+                | Operation::HasOtherCas(..) => (V0_9, Internal, Anyone, None),
                 Operation::Verify { .. }
-                | Operation::Relay(_)     => (V0_8, Internal, ServerOrRule(Acl, Read), None),
-                Operation::GettingKeys(_) => (V0_8, Internal, Rule(Keyring, Read), None),
+                | Operation::Relay(_)     => (V0_9, Internal, ServerOrRule(Acl, Read), None),
+                Operation::GettingKeys(_) => (V0_9, Internal, Rule(Keyring, Read), None),
                 Operation::Nodes
-                | Operation::Tokens       => (V0_8, Internal, Rule(Acl, Read), None),
-                Operation::Stage          => (V0_8, Internal, ServerOrRule(Acl, Read), None),
+                | Operation::Tokens       => (V0_9, Internal, Rule(Acl, Read), None),
+                Operation::Stage          => (V0_9, Internal, ServerOrRule(Acl, Read), None),
                 // Datacenters that share a secret file rotate it together.
-                Operation::Status         => (V0_8, Control, Rule(Acl, Read), None),
+                Operation::Status         => (V0_9, Control, Rule(Acl, Read), None),
                 Operation::Stages         => (V0_9, Control, Anyone, None),
                 Operation::ConfirmReview  => (V0_9, Internal, Rule(Acl, Write), None),
-                Operation::FreeMachine(_) => (V0_9, Internal, Rule(Acl, Write), JOINS),
                 Operation::Groups         => (V0_9, Internal, Rule(Acl, Read), None),
                 Operation::Admit(..)
                 | Operation::DeleteGroup(_) => (V0_9, Internal, Rule(Acl, Write), GROUPS),
                 // Enrolment decides who gets a token.
-                _                         => (V0_8, Internal, Rule(Acl, Write), JOINS),
+                Operation::RotateCa
+                | Operation::Revoke(_)
+                | Operation::RevokeName(_)
+                | Operation::FreeName(_)
+                | Operation::FreeMachine(_)
+                | Operation::Forget(_)
+                | Operation::ForgetGone
+                | Operation::CreateToken { .. }
+                | Operation::CreateGrantingToken { .. }
+                | Operation::DeleteToken(_) => (V0_9, Internal, Rule(Acl, Write), JOINS),
             },
 
             // Each request for a snapshot's chunk moves on to the next.
             Self::Wan(WanRequest::Relay(relay)) if matches!(relay.1, Part::Snapshot(_))
-                                          => (V0_8, Control, Agent, PARTIAL),
+                                          => (V0_9, Control, Agent, PARTIAL),
             // These only route other requests, which are checked by their own rows.
             Self::Wan(_)
             | Self::To(_)
-            | Self::From(_)               => (V0_8, Control, Agent, None),
+            | Self::From(_)               => (V0_9, Control, Agent, None),
         };
         Row { since, class, right, how_to_verify }
     }

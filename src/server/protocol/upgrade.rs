@@ -74,15 +74,15 @@ mod tests {
     #[test]
     fn sender_is_refused_by_name_only_if_it_is_the_process_that_announced_an_old_version() {
         for status in [Alive, Failed] {
-            let old = running(2, "0.7.3", status);
+            let old = running(2, "0.8.3", status);
             let refusal = check_sender(&old, old.info.generation).unwrap_err();
             let text =
-                "s2 runs version 0.7.3, but this server works only with 0.8 or later; upgrade s2";
+                "s2 runs version 0.8.3, but this server works only with 0.9 or later; upgrade s2";
             assert_eq!(refusal, NodeError::Failed(text.to_owned()));
             assert_ne!(refusal.kind(), ErrorKind::TooOld);
             check_sender(&old, old.info.generation + 1).unwrap();
         }
-        for build in ["0.8.0", "0.10.0", "1.0.0-rc1", "unknown"] {
+        for build in ["0.9.0", "0.10.0", "1.0.0-rc1", "unknown"] {
             let member = running(2, build, Alive);
             check_sender(&member, member.info.generation).unwrap();
         }
@@ -90,24 +90,24 @@ mod tests {
 
     #[test]
     fn nothing_is_sent_to_a_live_old_server() {
-        let old = running(2, "0.7.0", Alive);
+        let old = running(2, "0.8.0", Alive);
         let to = old.info.server().unwrap().rpc_addr;
         let refusal = check_receiver(OLDEST, to, [&old]).unwrap_err();
         assert_eq!(refusal.kind(), ErrorKind::TooOld);
-        let advice = format!("upgrade s2 at {to} from 0.7.0 to 0.8 or later");
+        let advice = format!("upgrade s2 at {to} from 0.8.0 to 0.9 or later");
         assert!(refusal.to_string().ends_with(&advice), "{refusal}");
 
-        let mut successor = running(2, "0.8.0", Alive);
+        let mut successor = running(2, "0.9.0", Alive);
         Arc::make_mut(&mut successor.info).generation += 1;
         check_receiver(OLDEST, to, [&old, &successor]).unwrap();
-        check_receiver(Version::new(0, 9), to, [&successor]).unwrap_err();
-        check_receiver(OLDEST, to, [&running(3, "0.7.0", Alive)]).unwrap();
+        check_receiver(Version::new(0, 10), to, [&successor]).unwrap_err();
+        check_receiver(OLDEST, to, [&running(3, "0.8.0", Alive)]).unwrap();
     }
 
     #[test]
     fn last_announcement_of_a_server_that_is_down_does_not_count() {
         for status in [Failed, Left] {
-            let down = running(2, "0.7.0", status);
+            let down = running(2, "0.8.0", status);
             let to = down.info.server().unwrap().rpc_addr;
             check_receiver(OLDEST, to, [&down]).unwrap();
         }

@@ -23,9 +23,6 @@ const VERSION: u16 = 1;
 /// Maximum size of a handshake message's body. This is enough for two names of 128 bytes and two
 /// ids of up to 19 bytes, with room for future fields.
 const BODY_BYTES_MAX: u16 = 1_024;
-/// A bit of the byte that follows the listener's identity: it takes `Cancel` frames. An agent of 0.8
-/// sends them only if it sees this bit. Every release ignores the bytes after those that it knows.
-const TAKES_CANCEL: u8 = 1;
 
 /// The whole body of the hello by which a full port turns a client away.
 const FULL: [u8; 1] = [0];
@@ -71,30 +68,9 @@ pub(super) async fn send(
     to: &mut (impl AsyncWrite + Unpin),
     own: &Identity,
 ) -> Result<(), HelloError> {
-    send_with(to, own, &[]).await
-}
-
-/// Sends the listener's hello, which also says what it supports.
-///
-/// # Errors
-///
-/// `Ended` if the connection breaks.
-pub(super) async fn answer(
-    to: &mut (impl AsyncWrite + Unpin),
-    own: &Identity,
-) -> Result<(), HelloError> {
-    send_with(to, own, &[TAKES_CANCEL]).await
-}
-
-async fn send_with(
-    to: &mut (impl AsyncWrite + Unpin),
-    own: &Identity,
-    features: &[u8],
-) -> Result<(), HelloError> {
     let malformed = |why| HelloError::Malformed { why };
-    let mut body = postcard::to_stdvec(&own.party())
+    let body = postcard::to_stdvec(&own.party())
         .map_err(|_unwritable| malformed("this agent's identity cannot be encoded"))?;
-    body.extend(features);
     let length = u16::try_from(body.len())
         .ok()
         .filter(|length| *length <= BODY_BYTES_MAX)
@@ -227,12 +203,6 @@ mod tests {
                 .now_or_never()
                 .unwrap()
                 .unwrap();
-            bytes
-        });
-        quorate_formats::pin_as("rpc-listener-hello", |party: PeerIdentity| {
-            let (mut bytes, own) = (Vec::new(), identity(party.clone()));
-            answer(&mut bytes, &own).now_or_never().unwrap().unwrap();
-            assert_eq!(postcard::from_bytes(&bytes[8..]), Ok(party));
             bytes
         });
     }

@@ -266,7 +266,7 @@ impl<S: Dispatch> Shared<S> {
             Ok(party) => party,
             Err(error) => {
                 if matches!(error, HelloError::Version { .. }) {
-                    hello::answer(stream, &self.identity).await?;
+                    hello::send(stream, &self.identity).await?;
                 }
                 return Err(error);
             }
@@ -278,7 +278,7 @@ impl<S: Dispatch> Shared<S> {
             hello::send_full(stream).await?;
             return Err(HelloError::Full);
         }
-        hello::answer(stream, &self.identity).await?;
+        hello::send(stream, &self.identity).await?;
         let tls = self.identity.tls();
         let certified = match leaf {
             _ if node.is_some() => Certified::Node,

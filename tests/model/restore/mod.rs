@@ -144,7 +144,6 @@ fn observed(own: Server, manifest: Manifest, newest: Option<Backup>) -> Observed
         knew_of_backup: false,
         bootstrap_obstacle: None,
         manifest: Some(manifest),
-        needs_signature: true,
         answer: Answer::Pending,
         stored: Some(Stored {
             backups,

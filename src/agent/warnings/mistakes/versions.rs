@@ -92,17 +92,17 @@ mod tests {
     #[test]
     fn only_live_agents_before_the_previous_release_are_named() {
         let members = [
-            running(1, "0.8.0", Alive),
-            running(2, "0.7.0", Failed),
-            running(3, "0.7.1", Alive),
+            running(1, "0.9.0", Alive),
+            running(2, "0.8.0", Failed),
+            running(3, "0.8.1", Alive),
         ];
         assert!(servers_warning(OLDEST, &members[..2]).is_none());
         assert!(agents_warning(members[..2].iter(), members[..2].iter()).is_none());
         let line = servers_warning(OLDEST, &members).unwrap().line;
-        assert!(line.ends_with("so it refuses n3 (0.7.1)"), "{line}");
+        assert!(line.ends_with("so it refuses n3 (0.8.1)"), "{line}");
         let line = agents_warning(members.iter(), [].iter()).unwrap().line;
-        assert!(line.ends_with("requests of n3 (0.7.1)"), "{line}");
+        assert!(line.ends_with("requests of n3 (0.8.1)"), "{line}");
         let line = agents_warning([].iter(), members.iter()).unwrap().line;
-        assert!(line.ends_with("requests of n3 (0.7.1) in dc1"), "{line}");
+        assert!(line.ends_with("requests of n3 (0.8.1) in dc1"), "{line}");
     }
 }

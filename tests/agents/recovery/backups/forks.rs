@@ -234,10 +234,6 @@ async fn manifest_that_was_written_without_the_key_stops_no_cluster() {
     let site = Site::new();
     let production = site.server(1);
     back_up(&production, "k", "1").await;
-    eventually("all servers are known to sign", || async {
-        (production.stat("quorate", "cluster_version").await != "0.8").then_some(())
-    })
-    .await;
     let head = site.world.path("store/dc1/head");
     let path = |number: u64| head.join(format!("{number:020}.json"));
     let last = eventually("the leader has written a manifest", || async {
