@@ -28,7 +28,7 @@ pub(super) struct Admit {
     #[command(flatten)]
     identity: Identity,
 
-    /// Delete the group; its machines lose their grants at once
+    /// Delete the group, and shut out its machines
     #[arg(long, conflicts_with_all = ["Edit", "Identity"])]
     delete: bool,
 
@@ -57,7 +57,7 @@ struct Edit {
     #[arg(long, value_name = "PREFIX")]
     node_prefix: Option<String>,
 
-    /// Replace the group's networks, machines, identity and names with those given here
+    /// Replace the group's networks, machines, identity and names with those given here, and shut out the machines that do not match
     #[arg(long)]
     replace_conditions: bool,
 
@@ -173,9 +173,8 @@ impl Admit {
         }
         let (name, running) = (&self.group, cell(group.get("Running")));
         if self.delete {
-            world.out.line(format!(
-                "Deleted the group {name}. Running nodes that lose its grants: {running}."
-            ));
+            world.out.line(format!("Deleted the group {name}."));
+            print_shut_out(&group, world);
             return Ok(());
         }
         let missing = missing_policies(&client, std::slice::from_ref(&group)).await;
@@ -194,6 +193,7 @@ impl Admit {
                 "Running  {running}, which follow a change by themselves"
             ));
         }
+        print_shut_out(&group, world);
         Ok(())
     }
 
@@ -231,6 +231,13 @@ impl Admit {
             "Token": token.transpose()?,
             "DropToken": edit.drop_token,
         }))
+    }
+}
+
+fn print_shut_out(group: &Value, world: &mut World) {
+    let nodes: Vec<_> = names(group, "ShutOut").collect();
+    if !nodes.is_empty() {
+        world.out.line(format!("Shut out {}", nodes.join(", ")));
     }
 }
 

@@ -42,6 +42,7 @@ mod process;
 mod progress;
 mod reload;
 mod reset;
+mod revoke;
 mod rotation;
 mod rtt;
 mod screen;

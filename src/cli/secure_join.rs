@@ -12,12 +12,13 @@ use super::connect::AgentOptions;
 use super::format::{Format, print_json};
 use super::groups::{Admit, Groups};
 use super::lasting_token::LastingToken;
+use super::revoke::Revoke;
 use super::secret_file::SecretFile;
 use super::{Failure, Out, World, rotation, table};
 
 /// How many characters of a token's digest a table shows: `sha256:` and eight digits.
 pub(super) const DIGEST_SHOWN: usize = 15;
-const NODES: &str = "/v1/secure-join/nodes";
+pub(super) const NODES: &str = "/v1/secure-join/nodes";
 const TOKENS: &str = "/v1/secure-join/tokens";
 
 #[derive(Debug, clap::Subcommand)]
@@ -66,7 +67,8 @@ pub(super) enum Cluster {
     ///
     /// The node still knows the gossip key. Cut the machine off, then rotate that key. If the
     /// servers have a secret file, rotate the file, or a restore on new servers brings the key back.
-    /// Fails after the revocation if the servers cannot confirm which machine has the node's disk.
+    /// Fails after the revocation if the machine could return: if its token still admits it, or if the
+    /// servers cannot confirm which machine has the node's disk. It then prints what finishes the job.
     #[command(after_help = "Example:\n  quorate secure-join revoke web-1")]
     Revoke(Revoke),
     /// Forget an enrolled node, so that its name and machine can enrol again
@@ -98,28 +100,6 @@ pub(super) struct List {
 
     #[command(flatten)]
     format: Format,
-
-    #[command(flatten)]
-    agent: AgentOptions,
-}
-
-#[derive(Debug, clap::Args)]
-pub(super) struct Revoke {
-    /// Let another machine enrol with this name, while this machine stays revoked
-    #[arg(long)]
-    free_name: bool,
-
-    /// Let the machine in the node's record enrol again, while the node's disk stays revoked
-    #[arg(long, conflicts_with = "free_name")]
-    free_machine: bool,
-
-    /// Revoke the name even if no node with it is enrolled, as after its record has expired
-    #[arg(long, conflicts_with_all = ["free_name", "free_machine"])]
-    force: bool,
-
-    /// Name of the node
-    #[arg(value_name = "NODE")]
-    name: String,
 
     #[command(flatten)]
     agent: AgentOptions,
@@ -296,55 +276,6 @@ impl Create {
             "TTL": self.ttl, "Uses": self.uses, "Node": self.node, "NodePrefix": self.node_prefix,
             "Services": self.grants.services, "Policies": self.grants.policies, "DNS": self.grants.dns,
         })
-    }
-}
-
-impl Revoke {
-    async fn run(&self, client: &Client, out: &mut Out) -> Result<(), Box<dyn Error>> {
-        let flags = [
-            ("free-name", self.free_name),
-            ("free-machine", self.free_machine),
-            ("force", self.force),
-        ];
-        let param = flags.iter().find(|(_, is_set)| *is_set);
-        let param = param.map(|(flag, _)| (*flag, ""));
-        // Read first, because freeing the name renames the record. A failure must not hold up the revocation.
-        let nodes = client.get_json::<Vec<Value>>(NODES, &[]).await;
-        let (path, name) = ("/v1/secure-join/revoke/", &self.name);
-        let got = client
-            .put(path, name, param.as_slice(), Bytes::new())
-            .await?;
-        let mut record = name.clone();
-        if self.free_name {
-            record = got.json()?;
-            out.line(format!(
-                "Revoked {name} and freed the name; the machine is listed as {record}"
-            ));
-        } else {
-            out.line(format!("Revoked {name}"));
-        }
-        if self.free_machine {
-            out.line("Its disk is barred, but no machine.");
-            return Ok(());
-        }
-        let nodes =
-            nodes.map_err(|error| format!("cannot tell which machine is barred: {error}"))?;
-        let is_named = |node: &&Value| cell(node.get("Node")).eq_ignore_ascii_case(name);
-        let node = nodes.iter().find(is_named);
-        let text = |field: &str| node?.get(field)?.as_str();
-        let Some(machine) = text("Machine") else {
-            return Ok(());
-        };
-        out.line(format!("Its disk and the machine {machine} are barred."));
-        let Some(address) = text("UnconfirmedAt") else {
-            return Ok(());
-        };
-        Err(format!(
-            "{name} was last at {address}, and the servers could not confirm that this is the machine {machine}. \
-             If it is another one, that is not barred: terminate it, and let {machine} in again with \
-             `quorate secure-join revoke -free-machine {record}`"
-        )
-        .into())
     }
 }
 

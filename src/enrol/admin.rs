@@ -261,6 +261,7 @@ impl Issuer {
                 "Address": self.last_address(&state, name),
                 "Machine": machine,
                 "UnconfirmedAt": unconfirmed_at,
+                "AdmittedAgainBy": self.admitted_again_by(&state, record),
                 "CheckTime": checked_ms.map(rfc3339),
                 "TokenDigest": token.map(|digest| format!("sha256:{}", HEXLOWER.encode(&digest))),
                 "Problem": warning.map(|warning| warning.line).or(doubt),
@@ -384,7 +385,7 @@ fn done(applied: Applied) -> Result<Value, NodeError> {
     }
 }
 
-fn id_of(digest: &Digest) -> String {
+pub(super) fn id_of(digest: &Digest) -> String {
     HEXLOWER.encode(digest.get(..8).unwrap_or_default())
 }
 

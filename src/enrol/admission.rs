@@ -83,6 +83,7 @@ impl Issuer {
             former_name: caller.former_name.as_ref(),
             granted: &granted.unwrap_or_default(),
             has_met_owner: self.has_met_owner(request),
+            has_owner_left: !state.has_node(request.name.as_str()),
             origin: self.origin(request, &self.gossip.own()),
             now_ms: self.clock.now_ms(),
         };
@@ -110,7 +111,10 @@ impl Issuer {
                     let remedy = "Set another `node_name` on the client, and restart it.";
                     return Err(refused("a server has this name").with_remedy(remedy));
                 }
-                Ok(Step::Admit(replacement)) => return Ok(replacement),
+                Ok(Step::Admit(replacement)) => {
+                    self.check_rule_is_unchanged(&policy, &replacement)?;
+                    return Ok(replacement);
+                }
                 Ok(Step::FreeName(freeing)) => {
                     let member = freeing.admission.record.name.clone();
                     self.commit(server, Change::Replace(freeing.into())).await?;
@@ -144,6 +148,14 @@ impl Issuer {
             lists.insert(group.clone(), turn.list.clone().unwrap_or_default());
             turns.insert(group.clone(), turn);
         }
+    }
+
+    /// A lookup can take seconds. If the group is narrowed or deleted meanwhile, the command that did so has
+    /// not seen this node.
+    fn check_rule_is_unchanged(&self, used: &Policy, decided: &Replacement) -> Result<(), Failure> {
+        let (now, method) = (self.policy.current(), &decided.admission.record.method);
+        let is_unchanged = now.rule_set.of(method) == used.rule_set.of(method);
+        is_unchanged.then_some(()).ok_or_else(rules_changed)
     }
 
     /// The inner error is that of a token which does not work. An enrolled node may not need one.
@@ -183,11 +195,10 @@ impl Issuer {
                 return Ok(self.rule_of_token(secret, name, &policy).map(Claim::from));
             }
         };
-        let changed = || Failure::Unavailable("the rules were changed meanwhile".to_owned());
         let rule = policy
             .rule_set
             .of(&admitted.method)
-            .ok_or_else(changed)?
+            .ok_or_else(rules_changed)?
             .clone();
         Ok(Ok(Claim { rule, admitted }))
     }
@@ -307,6 +318,10 @@ impl Issuer {
             Holder::Nobody
         }
     }
+}
+
+fn rules_changed() -> Failure {
+    Failure::Unavailable("the rules were changed meanwhile".to_owned())
 }
 
 /// What a request shows of its node. `checked_ms` is `None` for a renewal by the key alone.

@@ -86,11 +86,7 @@ impl Inventory {
         let query = match self.query() {
             Ok(query) => query,
             Err(warning) => {
-                let trouble = Trouble {
-                    warning,
-                    is_throttled: false,
-                };
-                return self.answer(Arc::default(), Some(trouble), INVALID_PAUSE);
+                return self.answer(Arc::default(), Some(warning.into()), INVALID_PAUSE);
             }
         };
         let waiting = lock(&self.waiting).remove(&reader);
@@ -131,17 +127,31 @@ impl Inventory {
         (Instant::now() < until).then_some(trouble)
     }
 
+    /// Waits for a new list, and says why it is incomplete.
+    pub(super) async fn read_list(
+        &self,
+        directory: &Directory,
+    ) -> (Arc<MachineList>, Option<Trouble>) {
+        match self.query() {
+            Ok(query) => {
+                let list = Box::pin(directory.new_list(&query)).await;
+                (list.machines().await, list.error().map(Trouble::of))
+            }
+            Err(warning) => (Arc::default(), Some(warning.into())),
+        }
+    }
+
     /// Reads the list once, and describes what it admits.
     pub(super) async fn rehearse(&self, directory: &Directory) -> Result<String, Warning> {
         let group = &self.rule.group;
         if self.rule.machines.is_none() {
             return Ok(format!("the group {group} needs no lookup"));
         }
-        let list = Box::pin(directory.new_list(&self.query()?)).await;
-        let count = match list.error().map(Trouble::of) {
+        let (list, trouble) = self.read_list(directory).await;
+        let count = match trouble {
             Some(trouble) if trouble.is_throttled => "unknown, because the cloud throttles".into(),
             Some(trouble) => return Err(trouble.warning),
-            None => list.machines().await.machines.len().to_string(),
+            None => list.machines.len().to_string(),
         };
         Ok(format!("machines listed for the group {group}: {count}"))
     }
@@ -178,6 +188,15 @@ impl Inventory {
             "Install or repair that plug-in on this server, which then loads it by itself.";
         *lock(&self.plugin_fault) = loading.await?.map(|why| Warning::new(why, advice));
         Some(())
+    }
+}
+
+impl From<Warning> for Trouble {
+    fn from(warning: Warning) -> Self {
+        Self {
+            warning,
+            is_throttled: false,
+        }
     }
 }
 

@@ -31,6 +31,7 @@ mod node_ca;
 mod platform;
 mod policy;
 pub mod proof;
+mod readmission;
 mod refusals;
 mod rehearsal;
 mod relay;

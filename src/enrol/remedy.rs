@@ -95,9 +95,10 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
                 HEXLOWER.encode(digest)
             ),
             format!(
-                "If it was replaced, give {name} the current token of its group. Otherwise add it to a group \
-                 by adding `-join-token-file=FILE` to that group's `quorate secure-join admit`. If you have a rule for it in a \
-                 file, give all servers its rule instead, and run `quorate reload` on each."
+                "If its group was deleted, stop the agent on {name}. If the token was replaced, give {name} the \
+                 current token of its group. To accept this token again, add `-join-token-file=FILE` to the \
+                 group's `quorate secure-join admit`; for a rule in a file, give all servers its rule, and run \
+                 `quorate reload` on each."
             ),
         ),
         Refusal::Revoked(record) => Warning::new(
@@ -144,6 +145,16 @@ pub(super) fn explain(refusal: &Refusal, name: &NodeName, address: IpAddr) -> Wa
                 "If both machines should run, set another `node_name` on the one at {address}, and restart \
                  it. If that one replaces the other, run `quorate secure-join forget {name}`. Otherwise it \
                  gets the name once the other has been away for 15 minutes."
+            ),
+        ),
+        Refusal::OwnerInOtherGroup => Warning::new(
+            format!(
+                "{}: it belongs to another group, and has failed without leaving the cluster",
+                refusal::NAME_IN_USE
+            ),
+            format!(
+                "If both machines should run, set another `node_name` on the one at {address}, and restart \
+                 it. If that one replaces the other, run `quorate secure-join forget {name}` on a server."
             ),
         ),
         Refusal::ClientsHeld => Warning::new(

@@ -252,6 +252,7 @@ impl Issuer {
                 former_name: None,
                 granted: &NodeRights::default(),
                 has_met_owner: false,
+                has_owner_left: false,
                 origin: Origin::Here,
                 now_ms: record.renewed_ms,
             };

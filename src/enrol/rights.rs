@@ -29,13 +29,6 @@ impl RuleSet {
         Some(self.of(&record.method)?.rights.clone())
     }
 
-    /// Whether a rule has admitted the node, and none can do so again.
-    fn lacks_rule(&self, record: &Record) -> bool {
-        record.method.rule().is_some()
-            && self.of(&record.method).is_none()
-            && self.successors(record).next().is_none()
-    }
-
     /// The most that a node is granted.
     pub(super) fn most_rights(&self, state: &State, record: &Record) -> NodeRights {
         let known = self.rights_of(state, record);
@@ -207,9 +200,10 @@ impl Issuer {
                 "running nodes match no rule, so they lose their services and DNS: {names}; {} has enrolled by `{claims}`",
                 first.name
             ),
-            "If their group was deleted, admit it again under its name with `quorate secure-join admit`. \
-             Otherwise put their rule back into `secure_join.rules` on all servers, beside any new one, and \
-             run `quorate reload` on each. Remove a rule only once its machines are gone.",
+            "If their rule was removed by mistake, put it back into `secure_join.rules` on all servers, and run \
+             `quorate reload` on each. If a restore has lost their group, admit it again with its old token: \
+             add `-join-token-file=FILE` to `quorate secure-join admit`. To shut them out instead, run \
+             `quorate secure-join admit -delete GROUP`.",
         ))
     }
 

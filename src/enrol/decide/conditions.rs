@@ -1,10 +1,13 @@
 //! Checks the conditions of a rule: the networks, the list of machines, and the name.
 
+use std::net::IpAddr;
+
+use quorate_base::acl::NodeRights;
 use quorate_config::TokenRule;
 use quorate_directory::RunningMachine;
-use quorate_state::enrolment::GroupMember;
+use quorate_state::enrolment::{GroupMember, Record};
 
-use super::{Admitted, Candidate, Records, Refusal, Situation, check_not_revoked};
+use super::{Admitted, Candidate, Origin, Records, Refusal, Situation, check_not_revoked};
 
 /// The condition of a rule that a machine does not meet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +24,47 @@ pub enum Condition {
 impl<R: Records> Situation<'_, R> {
     pub(super) fn conditions(&self, group: &str) -> Option<&TokenRule> {
         self.rules.with_id(group)?.conditions.as_ref()
+    }
+
+    /// Whether a node is outside its group, after an operator has deleted that or replaced its conditions.
+    /// `address` is where the node has last called from. A list that is incomplete excludes nobody.
+    pub fn is_excluded(&self, record: &Record, address: Option<IpAddr>) -> bool {
+        let Some(rule) = record
+            .method
+            .group()
+            .and_then(|group| self.conditions(group))
+        else {
+            return self.rules.lacks_rule(record);
+        };
+        // Nothing shows that such a node meets the conditions. If it does, its token lets it in again.
+        let Some(address) = address else {
+            return true;
+        };
+        let node = Candidate {
+            name: &record.name,
+            key: &record.public_key,
+            address,
+            former_key: None,
+            former_name: None,
+            granted: &NodeRights::default(),
+            has_met_owner: false,
+            has_owner_left: false,
+            origin: Origin::Here,
+            now_ms: record.renewed_ms,
+        };
+        // A machine that is switched off has no address in the list.
+        let is_listed = || {
+            let member = GroupMember::of(record).filter(|member| member.machine.is_some());
+            let both = self.lists.get(&rule.group).zip(member);
+            both.is_some_and(|(list, member)| !list.verdict(&member).is_gone())
+        };
+        match self.place(rule, &node) {
+            Err(Refusal::Unmet { condition, .. }) => match condition {
+                Condition::Networks | Condition::Name(_) => true,
+                Condition::Listed(_) | Condition::OwnAddress(..) => !is_listed(),
+            },
+            _ => false,
+        }
     }
 
     /// Returns the group and the machine of a candidate that meets the conditions.

@@ -3,7 +3,7 @@
 //! | rule in `secure-join.md` | here |
 //! |---|---|
 //! | 1. A machine enrols if it meets a rule | [`Situation::admit`], with `conditions` |
-//! | 2. A record belongs to its key | [`Situation::renewable`], [`Situation::review`] and [`Situation::expired`] |
+//! | 2. A record belongs to its key | [`Situation::renewable`], [`Situation::review`], [`Situation::is_excluded`] and [`Situation::expired`] |
 //! | 3. A name passes on once its owner has gone | `names` |
 //!
 //! `tests/model` searches the histories of these decisions.
@@ -73,6 +73,8 @@ pub struct Candidate<'a> {
     pub granted: &'a NodeRights,
     /// Whether the owner of its name has lately answered while it asked, so that both machines exist.
     pub has_met_owner: bool,
+    /// Whether the owner of its name has left the cluster, unlike one that has only failed.
+    pub has_owner_left: bool,
     pub origin: Origin,
     pub now_ms: u64,
 }
@@ -181,6 +183,8 @@ pub enum Refusal {
     },
     /// No list tells whether the name's owner is gone, and the candidate has met it running.
     OwnerMayReturn,
+    /// The name's owner belongs to another group, and has not left the cluster.
+    OwnerInOtherGroup,
     /// One of the reasons in [`quorate_state::enrolment::refusal`].
     Stored(&'static str),
 }
@@ -188,7 +192,10 @@ pub enum Refusal {
 impl Refusal {
     /// Whether the candidate meets its rule, and only waits for an absent node's name.
     pub const fn awaits_name(&self) -> bool {
-        matches!(self, Self::OwnerRuns { .. } | Self::OwnerMayReturn)
+        matches!(
+            self,
+            Self::OwnerRuns { .. } | Self::OwnerMayReturn | Self::OwnerInOtherGroup
+        )
     }
 }
 

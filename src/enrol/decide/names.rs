@@ -5,6 +5,15 @@ use quorate_state::enrolment::{Basis, GroupMember, Method, Record, Replacement};
 
 use super::{Admitted, Candidate, Holder, Records, Refusal, Situation, Step, check_not_revoked};
 
+/// What is known about the machine of a node whose agent does not run.
+enum Absence {
+    /// The machine is terminated, or has come back with an empty disk.
+    Final,
+    SwitchedOff,
+    /// No list says anything about it.
+    Unexplained,
+}
+
 impl<R: Records> Situation<'_, R> {
     /// Finds the records that the candidate's record replaces, and refuses it if others remain.
     pub(super) fn make_way(
@@ -55,9 +64,19 @@ impl<R: Records> Situation<'_, R> {
             return Ok(Step::Admit(replacement));
         };
         let free = |record| Replacement::freeing(record).map(Step::FreeName);
-        match self.is_switched_off(owner, candidate) {
+        let is_reserved =
+            !candidate.has_owner_left && is_other_group(owner, &replacement.admission.record);
+        let absence = self
+            .absence(owner, candidate)
+            .and_then(|absence| match absence {
+                Absence::SwitchedOff | Absence::Unexplained if is_reserved => {
+                    Err(Refusal::OwnerInOtherGroup)
+                }
+                _ => Ok(absence),
+            });
+        match absence {
             // The machine keeps its record, so that it can still be revoked.
-            Ok(true) if let Some(step) = free(owner) => Ok(step),
+            Ok(Absence::SwitchedOff) if let Some(step) = free(owner) => Ok(step),
             Ok(_) => Ok(Step::Admit(replacement)),
             // A renamed machine frees its earlier name while it waits. Otherwise two machines that swap
             // their names would wait for each other.
@@ -69,10 +88,10 @@ impl<R: Records> Situation<'_, R> {
         }
     }
 
-    /// Whether the list of a name's owner shows its machine as stopped. The name does not pass on while the
+    /// Why the agent of a name's owner does not run. The name does not pass on while the
     /// list shows that machine running, as during a reboot. Without a list, it does not pass to a machine
     /// that has met the owner.
-    fn is_switched_off(&self, owner: &Record, candidate: &Candidate<'_>) -> Result<bool, Refusal> {
+    fn absence(&self, owner: &Record, candidate: &Candidate<'_>) -> Result<Absence, Refusal> {
         let is_listed = |owner: &GroupMember| {
             let rule = self.conditions(&owner.group);
             owner.machine.is_some() && rule.is_some_and(|rule| rule.machines.is_some())
@@ -80,7 +99,7 @@ impl<R: Records> Situation<'_, R> {
         let owner = match GroupMember::of(owner).filter(is_listed) {
             Some(owner) => owner,
             None if candidate.has_met_owner => return Err(Refusal::OwnerMayReturn),
-            None => return Ok(false),
+            None => return Ok(Absence::Unexplained),
         };
         let group = owner.group.clone();
         let Some(list) = self.lists.get(&group) else {
@@ -89,16 +108,26 @@ impl<R: Records> Situation<'_, R> {
         // The owner itself may call, with an empty disk and another proof.
         let is_caller = |running: &RunningMachine| list.at(candidate.address).contains(running);
         match list.verdict(&owner) {
-            Verdict::Gone(_) => Ok(false),
-            Verdict::Stopped if list.is_complete => Ok(true),
+            Verdict::Gone(_) => Ok(Absence::Final),
+            Verdict::Stopped if list.is_complete => Ok(Absence::SwitchedOff),
             Verdict::Stopped | Verdict::Unknown => Err(Refusal::NoList(group)),
-            _ if list.running(&owner).is_some_and(is_caller) => Ok(false),
+            _ if list.running(&owner).is_some_and(is_caller) => Ok(Absence::Final),
             Verdict::Runs | Verdict::Starts | Verdict::Exists => Err(Refusal::OwnerRuns {
                 group,
                 machine: owner.machine.map_or_default(|machine| machine.id),
             }),
         }
     }
+}
+
+/// Whether two records come from different groups, cloud identities or kinds of token. `auto_encrypt` issues
+/// only a certificate, so its record reserves no name.
+fn is_other_group(owner: &Record, new: &Record) -> bool {
+    fn group(record: &Record) -> &str {
+        let method = &record.method;
+        method.group().unwrap_or_else(|| method.describe())
+    }
+    owner.method != Method::AutoEncrypt && group(owner) != group(new)
 }
 
 /// Whether a record that no live node uses is deleted for a new one.

@@ -97,6 +97,13 @@ impl RuleSet {
         rules.find(|rule| rule.conditions.as_ref().is_some_and(has_token))
     }
 
+    /// Whether a rule has admitted the node, and none can do so again.
+    pub fn lacks_rule(&self, record: &Record) -> bool {
+        record.method.rule().is_some()
+            && self.of(&record.method).is_none()
+            && self.successors(record).next().is_none()
+    }
+
     /// The rules that may admit a node whose own rule is gone. Only a new proof can tell which one does.
     pub fn successors(&self, record: &Record) -> impl Iterator<Item = &Rule> {
         let fits = |identity: &PlatformRule| {

@@ -22,7 +22,7 @@ pub(super) struct Edit {
     conditions: BTreeMap<String, String>,
     networks: Vec<String>,
     /// Whether the two above replace those of the group, instead of adding to them.
-    replaces_conditions: bool,
+    pub(super) replaces_conditions: bool,
     services: ListEdit,
     policies: ListEdit,
     dns: Option<bool>,
@@ -81,7 +81,9 @@ impl Edit {
             || lists.iter().any(|list| list.len() > NETWORKS_MAX)
         {
             return Err(
-                "a condition has at most 1,024 bytes, and a list at most 64 entries".to_owned(),
+                "a condition has at most 1,024 bytes, and a list at most 64 entries; grant more services \
+                 by a prefix, such as -service='app-*', or by an ACL policy"
+                    .to_owned(),
             );
         }
         Ok(edit)

@@ -1,10 +1,11 @@
 //! The groups that an operator admits with a command, and that the cluster stores (ADR 77).
 //!
-//! `edit` changes a group, `rule` turns it into a rule like those in the files, and `invitation` tells a new
-//! machine how to join. This file carries out the operator's requests at the leader.
+//! `edit` changes a group, `rule` turns it into a rule like those in the files, `members` shuts out the nodes
+//! that no longer belong to it, and `invitation` tells a new machine how to join. This file carries out the operator's requests at the leader.
 
 mod edit;
 mod invitation;
+mod members;
 mod rule;
 #[cfg(test)]
 mod testing;
@@ -62,14 +63,25 @@ impl Issuer {
                 "that token was made for another cluster, whose machines it would admit",
             ));
         }
+        let replaces_conditions = edit.replaces_conditions;
         let group = edit.apply(old, rand::random).map_err(NodeError::Invalid)?;
         let rule = self.check_group(name, &group).map_err(NodeError::Invalid)?;
         let pin = self.pin()?;
         let is_changed = old != Some(&group);
+        let mut shut_out = match old {
+            None => self.shut_out_earlier_members(server, name, &group).await?,
+            Some(_) => Vec::new(),
+        };
         if is_changed {
             let change = Change::SetGroup(name.to_owned(), Some(group.clone()));
             self.write(server, change).await?;
             info!(target: "agent.server", group = name, "stored a group");
+        }
+        // Even if nothing has changed, so that repeating an interrupted command finishes it.
+        if replaces_conditions || old.is_none() {
+            let (before, after) = (self.rule_id(name, old), rule.id());
+            let ids = [before.as_str(), after.as_str()];
+            shut_out.extend(self.shut_out_excluded(server, name, &ids).await?);
         }
 
         let members = self.gossip.servers();
@@ -83,7 +95,8 @@ impl Issuer {
             .map(|&secret| JoinTokenText { secret, pin });
         let mut shown = show(name, "cluster", &rule, &self.counts());
         shown.extend([
-            ("Changed", json!(is_changed)),
+            ("Changed", json!(is_changed || !shut_out.is_empty())),
+            ("ShutOut", json!(shut_out)),
             ("Token", json!(token.as_ref().map(JoinTokenText::reveal))),
             (
                 "Flags",
@@ -91,6 +104,13 @@ impl Issuer {
             ),
         ]);
         Ok(json!(shown))
+    }
+
+    /// The id by which records name a group's rule. Without a cloud identity, that is the group's name.
+    fn rule_id(&self, name: &str, group: Option<&Group>) -> String {
+        let config = &self.policy.of_files().config;
+        let rule = group.and_then(|group| rule_of(name, group, config).ok());
+        rule.map_or_else(|| name.to_owned(), |rule| rule.id())
     }
 
     fn has_had_ca(&self, pin: &Digest) -> bool {
@@ -133,7 +153,8 @@ impl Issuer {
         Ok(rule)
     }
 
-    /// Returns the group as it was.
+    /// Returns the group as it was. Without a group, it shuts out the nodes that still name it: those of a rule
+    /// that was removed from the files, or of a deletion that was interrupted.
     pub(super) async fn delete_group(
         &self,
         server: &impl Server,
@@ -141,16 +162,31 @@ impl Issuer {
     ) -> Result<Value, NodeError> {
         let _turn = self.group_turn.lock().await;
         let state = self.raft.shared_state();
-        let Some(group) = state.groups().get(name) else {
+        let group = state.groups().get(name);
+        let mut shown = if let Some(group) = group {
+            let shown = self.show_stored(name, group, &self.counts());
+            self.write(server, Change::SetGroup(name.to_owned(), None))
+                .await?;
+            info!(target: "agent.server", group = name, "deleted a group");
+            shown
+        } else {
             self.check_not_in_files(name)?;
+            json!({"Name": name})
+        };
+        // A rule in the files that has hidden the group keeps its nodes.
+        let id = self.rule_id(name, group);
+        let shut_out = match self.policy.current().rule_set.with_id(&id) {
+            Some(_) => Vec::new(),
+            None => self.shut_out_excluded(server, name, &[&id]).await?,
+        };
+        if group.is_none() && shut_out.is_empty() {
             return Err(invalid(
                 "no group has this name; `quorate secure-join groups` lists them",
             ));
-        };
-        let shown = self.show_stored(name, group, &self.counts());
-        self.write(server, Change::SetGroup(name.to_owned(), None))
-            .await?;
-        info!(target: "agent.server", group = name, "deleted a group");
+        }
+        if let Some(fields) = shown.as_object_mut() {
+            fields.insert("ShutOut".to_owned(), json!(shut_out));
+        }
         Ok(shown)
     }
 

@@ -183,9 +183,10 @@ async fn record_of_a_machine_that_is_off_stays_until_the_list_lacks_it() {
     site.list("web", &[2, 5]);
     site.skip_days(100).await;
     site.has("n3", "Node", Value::Null).await;
-    for name in ["n2", "n4"] {
-        site.run(&["secure-join", "revoke", name]).await;
-    }
+    site.run(&["secure-join", "revoke", "n2"]).await;
+    // No list names the machine of this one, so its token would admit it with an empty disk.
+    let unlisted = site.try_run(&["secure-join", "revoke", "n4"]).await;
+    assert!(unlisted.stderr.contains("lasting-token"), "{unlisted:?}");
     site.refuses(4, &[&db], "by the record n4").await;
 
     let output = site.try_run(&["secure-join", "revoke", "n3"]).await;

@@ -333,7 +333,7 @@ async fn new_management_token_is_stored_only_as_its_digest() {
 #[tokio::test]
 async fn status_names_members_without_a_record_and_one_command_forgets_the_absent() {
     let (cluster, file) = cluster().await;
-    let token = token(&cluster, &["-uses=9"]).await;
+    let token = token(&cluster, &["-uses=4"]).await;
     let _running = enrolled(&cluster, 2, &token).await;
     for n in 3..=5 {
         leave(&mut enrolled(&cluster, n, &token).await).await;

@@ -74,9 +74,13 @@ async fn restore_revives_no_node_whose_name_was_freed_and_keeps_the_token_of_a_l
     let backup = backup.to_str().unwrap();
     cluster.run(&["snapshot", "save", backup]).await;
     let freed = cluster
-        .run(&["secure-join", "revoke", "-free-name", "n2"])
+        .try_run(&["secure-join", "revoke", "-free-name", "n2"])
         .await;
-    assert!(freed.contains("listed as n2.revoked-"), "{freed}");
+    assert!(freed.stdout.contains("listed as n2.revoked-"), "{freed:?}");
+    assert!(
+        freed.stderr.contains("secure-join token delete"),
+        "{freed:?}"
+    );
     cluster.run(&["snapshot", "restore", backup]).await;
     assert_eq!(cluster.get("/v1/catalog/node/n2").await, Value::Null);
     let read = format!("/v1/catalog/nodes?token={ROOT}");

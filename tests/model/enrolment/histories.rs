@@ -16,6 +16,8 @@ enum Property {
     NameStaysWithRunningOwner,
     /// Without a list, a name does not pass to a machine that has just met its owner.
     NameStaysWithRebootingOwner,
+    /// The name of a failed node does not pass to another group, unless the list lacks the node's machine.
+    NameStaysInItsGroup,
     /// Two serving machines can swap their names, at once or one after the other.
     MachinesCanSwapNames,
     /// A review reports exactly the serving nodes that do not meet their rule.
@@ -152,6 +154,16 @@ fn check_step(before: &World, event: Event, after: &World) -> Result<(), Propert
             !is_unlisted || !before.has_met_owner(disk),
             Property::NameStaysWithRebootingOwner,
         )?;
+        if let (Some(owner), Some(new)) = (owner, after.accepted(disk)) {
+            let may_return = !has_list(before, owner)
+                || listed_slot(before, owner).is_some_and(|slot| slot != before.disks[disk].slot);
+            let is_taken =
+                owner.method.group() != new.method.group() && !owner.is_same_machine(new);
+            require(
+                !is_taken || !may_return || before.has_owner_left(disk),
+                Property::NameStaysInItsGroup,
+            )?;
+        }
     }
     for old in before
         .enrolment
@@ -327,6 +339,7 @@ fn every_property_holds_after_six_events() {
 fn search_finds_each_rule_of_earlier_versions() {
     for (old_rule, property) in [
         (OldRule::TokenJudgesRenewal, Property::ServingNodeStays),
+        (OldRule::NameIgnoresGroup, Property::NameStaysInItsGroup),
         (
             OldRule::NameIgnoresList,
             Property::NameStaysWithRunningOwner,

@@ -125,6 +125,7 @@ const fn candidate<'a>(name: &'a NodeName, key: &'a [u8], address: IpAddr) -> Ca
         former_name: None,
         granted: &NO_RIGHTS,
         has_met_owner: false,
+        has_owner_left: false,
         origin: Origin::Here,
         now_ms: 0,
     }
@@ -240,6 +241,54 @@ fn key_of_a_record_that_has_lost_its_name_counts_as_its_groups_token() {
     assert!(matches!(outside, Err(Refusal::Unmet { .. })), "{outside:?}");
     let replaced = admitted(admit(&former.public_key, 1).unwrap()).replaced;
     assert_eq!(replaced, [former]);
+}
+
+#[test]
+fn replaced_conditions_exclude_only_the_nodes_that_are_known_to_fail_them() {
+    let (on, off, unlisted) = (
+        running("on", None),
+        running("off", None),
+        running("x", None),
+    );
+    let is_excluded = |has_list, is_complete, machine, at: Option<usize>| {
+        let mut list = MachineList {
+            machines: BTreeMap::from([
+                ("on".to_owned(), Some(on.clone())),
+                ("off".to_owned(), None),
+            ]),
+            is_complete,
+            ..MachineList::default()
+        };
+        list.add_address(address(0), &on);
+        let (lists, rules) = (
+            Lists::from([("web".to_owned(), list.into())]),
+            rules(has_list),
+        );
+        let record = record_of("a", machine);
+        at_rest(&Table(vec![record.clone()]), &rules, &lists).is_excluded(&record, at.map(address))
+    };
+    assert!(
+        !is_excluded(false, true, None, Some(1)),
+        "inside the networks"
+    );
+    assert!(is_excluded(false, true, None, Some(2)), "outside them");
+    assert!(
+        is_excluded(false, true, None, None),
+        "at an unknown address"
+    );
+    assert!(!is_excluded(true, true, None, Some(0)), "newly listed");
+    assert!(
+        !is_excluded(true, true, Some(&off), Some(1)),
+        "switched off"
+    );
+    assert!(
+        is_excluded(true, true, Some(&unlisted), Some(1)),
+        "not listed"
+    );
+    assert!(
+        !is_excluded(true, false, Some(&unlisted), Some(1)),
+        "the list has a gap"
+    );
 }
 
 #[test]

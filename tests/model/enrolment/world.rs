@@ -27,6 +27,8 @@ pub(super) enum OldRule {
     WaitingMachineKeepsName,
     /// Without a list, a name passes on as soon as its owner's agent has stopped.
     NamesakeForgetsOwner,
+    /// A failed node's name passes to another group as it does within its own.
+    NameIgnoresGroup,
 }
 
 /// What the rule of `web` demands. That of `db` always has a list.
@@ -207,6 +209,8 @@ impl World {
             former_name: former.as_ref().map(|(name, _)| name),
             has_met_owner: self.has_met_owner(disk)
                 && self.old_rule != Some(OldRule::NamesakeForgetsOwner),
+            has_owner_left: self.has_owner_left(disk)
+                || self.old_rule == Some(OldRule::NameIgnoresGroup),
             now_ms: 1,
             ..candidate(&name, &key, address(it.slot))
         };
@@ -239,6 +243,12 @@ impl World {
             }
             (_, decided) => decided,
         }
+    }
+
+    /// An agent that stops here has failed. The cluster has removed its node once months have passed.
+    pub(super) fn has_owner_left(&self, disk: usize) -> bool {
+        let name = name(self.disks[disk].name);
+        self.absent().any(|record| record.name == name)
     }
 
     fn owner_key(&self, disk: usize) -> Option<u8> {
