@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_base::acl::{ApiCaller, Level, Resource, Rule, TokenSetting};
-use quorate_base::types::encoded_len;
+use quorate_base::definition::Probe;
+use quorate_base::types::{Check, encoded_len};
 use quorate_state::{Command, Deregistration, Registration};
 
+use super::run::without_path;
 use super::table::{CheckRow, Table};
 
 /// Maximum number of services in one command, so that log entries stay small.
@@ -85,7 +87,7 @@ impl Pending<'_> {
 pub(super) struct Batch {
     pub(super) command: Command,
     pub(super) marks: Vec<Mark>,
-    /// Whose token writes it. The node and all removals belong to the agent itself.
+    /// Whose token writes it. The node and most removals belong to the agent itself.
     pub(super) caller: ApiCaller,
     pub(super) queue: Queue,
 }
@@ -127,6 +129,7 @@ impl Table {
             let id = self.gone_checks.keys().next()?;
             (None, Some(id.clone()), vec![Mark::GoneCheck(id.clone())])
         };
+        let own = service_id.as_ref().and_then(|id| self.withdraws_itself(id));
         Some(Batch {
             command: Command::Deregister(Deregistration {
                 node: self.node.name.to_string(),
@@ -134,14 +137,16 @@ impl Table {
                 check_id,
             }),
             marks,
-            caller: ApiCaller::of(TokenSetting::Agent),
+            caller: own.unwrap_or_else(|| ApiCaller::of(TokenSetting::Agent)),
             queue: Queue::Removals,
         })
     }
 
     /// All unsynced services, and the unsynced checks that can be written without their service.
     fn pending(&self) -> impl Iterator<Item = Pending<'_>> {
-        let services = self.services.iter().filter(|it| !it.1.sync.is_synced());
+        let is_open = self.refused_node_failure().is_none();
+        let services = self.services.iter();
+        let services = services.filter(move |it| is_open && !it.1.sync.is_synced());
         let services = services.map(|(id, row)| {
             let queues = (Queue::Services, Queue::PostponedServices);
             let failed = self.withholding_check(row);
@@ -272,12 +277,29 @@ impl Table {
         for row in checks {
             let new = || (row.sync.changed, self.registration(), Vec::new());
             let (_, registration, marks) = groups.entry(&row.check.service_id).or_insert_with(new);
-            registration.checks.push((*row.check).clone());
+            registration.checks.push(self.for_catalog(row));
             marks.push(Mark::Check(row.check.id.clone(), row.sync.changed));
         }
         let mut groups: Vec<_> = groups.into_values().collect();
         groups.sort_by_key(|it| it.0);
         groups.into_iter().map(|it| (it.1, it.2)).collect()
+    }
+
+    /// A check as the catalog gets it. Every reader of a service can read that, so the output keeps
+    /// only the origin of a checked URL. An alias quotes the output of another check.
+    pub(super) fn for_catalog(&self, row: &CheckRow) -> Check {
+        let mut check = (*row.check).clone();
+        let is_alias = check.kind == "alias";
+        let others = is_alias.then(|| self.checks.values()).into_iter().flatten();
+        for definition in others
+            .chain([row])
+            .filter_map(|it| it.definition.as_deref())
+        {
+            if let Probe::Http(http) = &definition.probe {
+                check.output = without_path(&check.output, &http.url);
+            }
+        }
+        check
     }
 
     fn registration(&self) -> Registration {

@@ -7,7 +7,7 @@ use quorate_base::types::ErrorKind;
 use quorate_state::NodeInfo;
 
 use super::Services;
-use super::batch::{Batch, Mark};
+use super::batch::{Batch, Mark, Queue};
 use super::table::{Origin, Table};
 
 /// How many rejected writes a message names.
@@ -47,7 +47,8 @@ impl Denied {
             Some(_) => Token::Of(caller.setting),
         };
         let rule = table.rule_for(batch.marks.first()?);
-        let is_for_agent = token != Token::Own && caller.setting == TokenSetting::Agent;
+        let is_for_agent = batch.queue == Queue::Removals
+            || token != Token::Own && caller.setting == TokenSetting::Agent;
         let is_of_files = kind == ErrorKind::Denied
             && token != Token::Own
             && caller.setting.is_for_files()

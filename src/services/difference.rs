@@ -8,7 +8,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quorate_base::types::{Health, META_ON_CONSUL};
+use quorate_base::log::info;
+use quorate_base::types::META_ON_CONSUL;
 use quorate_state::{NodeItems, SERF_HEALTH};
 
 use super::table::{SyncStatus, Table};
@@ -50,8 +51,10 @@ impl Table {
         for remote in found.services.iter().map(|entry| &entry.service) {
             remote_ids.insert(remote.id.as_str());
             let Some(row) = self.services.get_mut(&remote.id) else {
-                if remote.id != SERVER_SERVICE {
-                    self.gone_services.insert(remote.id.clone());
+                if remote.id != SERVER_SERVICE && self.gone_services.insert(remote.id.clone()) {
+                    info!(target: "agent", service = remote.id,
+                        "removing a service that this agent does not know from its node in the catalog; \
+                         register services of an agent's node at /v1/agent/service/register");
                 }
                 continue;
             };
@@ -84,13 +87,7 @@ impl Table {
                 }
                 continue;
             };
-            let awaits_first_run = row.check.status == Health::Critical
-                && row.critical_since.is_none()
-                && row
-                    .definition
-                    .as_ref()
-                    .is_some_and(|check| !check.interval.is_zero());
-            if row.is_restored || (follows_consul && awaits_first_run) {
+            if row.is_restored || (follows_consul && row.awaits_first_run()) {
                 // The check has not run since the agent restarted, so adopt its last known state
                 // from the catalog.
                 let check = Arc::make_mut(&mut row.check);
@@ -98,14 +95,16 @@ impl Table {
                 check.output.clone_from(&remote.output);
                 row.is_restored = false;
             }
-            let is_same = if row.output_due.is_some() {
-                let mut shown = (*row.check).clone();
-                shown.output.clone_from(&remote.output);
-                shown == **remote
-            } else {
-                row.check == *remote
-            };
-            row.sync = after_comparison(row.sync, is_same);
+            let is_same = self.checks.get(&remote.id).is_some_and(|row| {
+                let mut own = self.for_catalog(row);
+                if row.output_due.is_some() {
+                    own.output.clone_from(&remote.output);
+                }
+                own == **remote
+            });
+            if let Some(row) = self.checks.get_mut(&remote.id) {
+                row.sync = after_comparison(row.sync, is_same);
+            }
         }
         for (id, row) in &mut self.checks {
             if !remote_ids.contains(id.as_str()) {

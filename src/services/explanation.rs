@@ -34,6 +34,14 @@ impl Rejections {
         if let Some(service) = withheld_service(table, batch) {
             line = format!("{line}; {service} has failed, so it is kept out of the catalog");
         }
+        let failure = table.refused_node_failure().map(|row| &row.check.id);
+        if (batch.marks.iter())
+            .any(|mark| matches!(mark, Mark::Check(id, _) if Some(id) == failure))
+        {
+            line = format!(
+                "{line}; it is critical, so the node's services are kept out of the catalog"
+            );
+        }
         let mut at = (self.lines.len(), self.denied.len());
         if waiting > 0 {
             // Only the first lines are shown, and this one stands for many.

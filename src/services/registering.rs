@@ -11,9 +11,10 @@ use quorate_base::types::{
     ADDRESS_FAULT, CLOUD_NOTICE, Check, Health, NODE_MAINTENANCE, SERVICE_MAINTENANCE, Service,
 };
 
+use super::batch::Mark;
 use super::files::FileChange;
 use super::on_drop::OnDrop;
-use super::table::{Moment, Origin, Table};
+use super::table::{Moment, Origin, ServiceRow, Table};
 use super::{Services, run};
 
 /// Why an operation on a service or check failed. Messages match Consul's.
@@ -178,6 +179,37 @@ impl Services {
         let kept = text.get(..text.floor_char_boundary(max));
         let kept = kept.unwrap_or_default();
         format!("{kept} ... (captured {max} of {} bytes)", text.len())
+    }
+
+    /// Waits until the catalog has the maintenance mode of the node or a service as this agent has it.
+    ///
+    /// # Errors
+    /// The catalog lacks the change. The agent keeps trying in the background.
+    pub async fn maintenance_synced(&self, service: Option<&str>) -> Done {
+        let id = maintenance(service, "").id;
+        let is_still_out = |(own, row): (&String, &ServiceRow)| {
+            let is_meant = service == Some(own) || row.withheld_for.as_ref() == Some(&id);
+            is_meant && !row.is_listed
+        };
+        let is_lacking = |table: &Table| match table.checks.get(&id) {
+            Some(row) => !row.sync.is_accepted(),
+            None => {
+                table.gone_checks.contains_key(&id)
+                    || table
+                        .refused_removals
+                        .contains(&Mark::GoneCheck(id.clone()))
+                    || table.services.iter().any(is_still_out)
+            }
+        };
+        // The caller may have repaired what an earlier attempt has failed for.
+        self.change(|table, _| table.retry_all());
+        match self.synced().await {
+            Err(why) if self.read(is_lacking) => Err(ServicesError::Failed(format!(
+                "this agent has made the change and keeps trying to write it, but the catalog \
+                 does not have it: {why}"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// Turns maintenance mode on or off, for the node or for one of its services.

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use quorate_base::acl::{ApiCaller, TokenSetting};
 use quorate_base::types::{ErrorKind, Health};
 
 use super::batch::{Batch, Mark, Pending, Queue};
-use super::table::{CheckRow, Origin, ServiceRow, SyncStatus, Table};
+use super::table::{CheckRow, ServiceRow, SyncStatus, Table};
 
 /// How many rejected removals are tried again. Chosen: more than a node has entries, and a bound on
 /// the requests of an agent whose token never gets the right.
@@ -31,8 +32,9 @@ impl Table {
         }
     }
 
-    /// Gets a service out of DNS if it has lost its grant, or if ACLs or the quota have rejected its
-    /// critical check: the agent removes the service from the catalog, but not from this table.
+    /// Gets a service out of DNS if it has lost its grant, or if ACLs or the quota have rejected a
+    /// critical check of the service or the node: the agent removes the service from the catalog, but
+    /// not from this table.
     pub(super) fn withhold(&mut self, rejected: &Batch, kind: Option<ErrorKind>) {
         use ErrorKind::{Denied, QuotaExceeded, UnknownToken};
         if let Some(Mark::Service(id, _)) = rejected.marks.first()
@@ -58,7 +60,51 @@ impl Table {
             return;
         };
         let (check, id) = (failed.check.id.clone(), failed.check.service_id.clone());
-        self.unlist(id, Some(check));
+        if id.is_empty() {
+            self.unlist_all(check);
+        } else {
+            self.unlist(id, Some(check));
+        }
+    }
+
+    /// Writes a service again at once, if the check that has recovered or gone has withheld it.
+    pub(super) fn release(&mut self, service: &str, check: &str) {
+        let row = self.services.get_mut(service);
+        if let Some(row) = row.filter(|row| row.withheld_for.as_deref() == Some(check)) {
+            let checks = self.checks.values_mut();
+            let own = checks.filter(|row| row.check.service_id == service);
+            retry(own.map(|row| &mut row.sync).chain([&mut row.sync]));
+        }
+    }
+
+    /// The services stay pending, so that they return as soon as the node's check no longer holds them.
+    fn unlist_all(&mut self, because_of: String) {
+        for (id, service) in self.services.iter_mut().filter(|it| it.1.is_listed) {
+            (service.is_listed, service.sync.synced) = (false, 0);
+            service.withheld_for = Some(because_of.clone());
+            self.gone_services.insert(id.clone());
+        }
+        let checks = self.checks.values_mut();
+        for row in checks.filter(|it| !it.check.service_id.is_empty()) {
+            row.sync.synced = 0;
+        }
+        self.refused_node_check = Some(because_of);
+    }
+
+    /// The critical check of the node that the catalog has refused. No service is written meanwhile.
+    pub(super) fn refused_node_failure(&self) -> Option<&CheckRow> {
+        let row = self.checks.get(self.refused_node_check.as_ref()?)?;
+        self.hides_failure(row).then_some(row)
+    }
+
+    /// The caller of a withheld service, if that has to remove it: the agent has no token, and the
+    /// refused one was another.
+    pub(super) fn withdraws_itself(&self, id: &str) -> Option<ApiCaller> {
+        let service = self.services.get(id)?;
+        let refused = &self.checks.get(service.withheld_for.as_ref()?)?.caller;
+        let agent = ApiCaller::of(TokenSetting::Agent);
+        (self.tokens.token_of(&agent).is_none() && !self.has_token_of(refused, &service.caller))
+            .then(|| service.caller.clone())
     }
 
     fn unlist(&mut self, id: String, because_of: Option<String>) {
@@ -73,20 +119,17 @@ impl Table {
         self.gone_services.insert(id);
     }
 
-    /// Whether a failed service looks healthy in the catalog, because that lacks this check's state.
+    /// Whether a failed service or node looks healthy in the catalog, because that lacks this check's state.
     fn hides_failure(&self, rejected: &CheckRow) -> bool {
         let id = &rejected.check.service_id;
-        let Some(service) = self.services.get(id).filter(|it| it.is_listed) else {
-            return false;
-        };
-        // The agent has checked the right of a registration over the API, but not that of a file.
-        let never_had_right = rejected.origin == Origin::File
-            && self.tokens.token_of(&rejected.caller).is_none()
-            && !self.has_token_of(&rejected.caller, &service.caller);
+        let is_listed = id.is_empty() || self.services.get(id).is_some_and(|it| it.is_listed);
         let is_failure =
             |it: &CheckRow| it.check.status == Health::Critical && it.check.service_id == *id;
         let is_shown = |it: &CheckRow| is_failure(it) && it.sync.is_accepted();
-        is_failure(rejected) && !never_had_right && !self.checks.values().any(is_shown)
+        is_listed
+            && is_failure(rejected)
+            && !rejected.awaits_first_run()
+            && !self.deciding_checks(id).any(is_shown)
     }
 
     /// The check that keeps a withheld service out of the catalog, while it is critical. The service

@@ -124,6 +124,16 @@ pub(super) struct CheckRow {
     pub(super) bytes: usize,
 }
 
+impl CheckRow {
+    /// Whether the check is critical only because it starts that way.
+    pub(super) fn awaits_first_run(&self) -> bool {
+        let runs = |check: &Arc<CheckDefinition>| !check.interval.is_zero();
+        self.check.status == Health::Critical
+            && self.critical_since.is_none()
+            && self.definition.as_ref().is_some_and(runs)
+    }
+}
+
 /// The services and checks of this agent.
 #[derive(Debug)]
 pub(super) struct Table {
@@ -146,6 +156,8 @@ pub(super) struct Table {
     pub(super) gone_checks: BTreeMap<String, String>,
     /// The removals that the catalog has rejected since the last retry.
     pub(super) refused_removals: Vec<super::batch::Mark>,
+    /// See [`Table::refused_node_failure`].
+    pub(super) refused_node_check: Option<String>,
     /// The time at which to wake up for the next timed action, such as a TTL expiry. This time may
     /// be earlier than needed.
     pub(super) next_deadline: Option<Instant>,
@@ -192,6 +204,7 @@ impl Table {
             gone_services: BTreeSet::new(),
             gone_checks: BTreeMap::new(),
             refused_removals: Vec::new(),
+            refused_node_check: None,
             next_deadline: None,
             checks_version: 0,
             refused: None,
@@ -344,6 +357,7 @@ impl Table {
         self.has_stale_aliases = true;
         self.checks_version = self.next();
         self.queue_check_removal(id, &row.check.service_id);
+        self.release(&row.check.service_id, id);
         true
     }
 
@@ -423,7 +437,10 @@ impl Table {
             let defer = rules.output_defer;
             row.output_due = Some(at.now + defer / 2 + defer.mul_f64(at.jitter));
         }
-        let due = row.output_due;
+        let (due, service) = (row.output_due, row.check.service_id.clone());
+        if status != Health::Critical {
+            self.release(&service, id);
+        }
         self.wake_at(deregister_at);
         self.wake_at(due);
         needs_sync

@@ -141,7 +141,9 @@ async fn maintain(context: &Context, service: Option<&str>, params: &Params) -> 
     let reason = params.value("reason").unwrap_or_default();
     let services = context.services();
     services.maintain(service, is_on, reason).await?;
-    Ok(reply_after_sync(&services).await)
+    // The caller stops the services next, so they must be out of DNS by then.
+    services.maintenance_synced(service).await?;
+    Ok(Reply::empty())
 }
 
 /// Returns this agent's service `id`, if there is one. Fails if the caller lacks `level` for it.

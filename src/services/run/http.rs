@@ -219,6 +219,31 @@ pub(super) fn origin(url: &str) -> String {
     )
 }
 
+/// The output of a check of `url`, without that URL's path and query. They may hold a secret, and an
+/// error page may repeat them.
+pub(crate) fn without_path(output: &str, url: &str) -> String {
+    let Ok((parsed, _)) = parse_url(url) else {
+        return output.replace(&shown(url), "***");
+    };
+    let (path, query) = (parsed.path(), parsed.query().unwrap_or_default());
+    if path == "/" && query.is_empty() {
+        return output.to_owned();
+    }
+    let (shown, origin) = (shown(url), origin(url));
+    let output = output.replace(&format!("{shown:?}"), &format!("{origin:?}"));
+    let hide = |text: &str| {
+        let parts = [(query, "***"), (path, "/***")].into_iter();
+        let parts = parts.filter(|(part, _)| part.len() > 1);
+        parts.fold(text.to_owned(), |text, (part, mask)| {
+            text.replace(part, mask)
+        })
+    };
+    match output.split_once(" Output: ") {
+        Some((head, body)) => format!("{} Output: {}", head.replace(&shown, &origin), hide(body)),
+        None => output.replace(&shown, &origin),
+    }
+}
+
 /// The innermost error.
 pub(super) fn cause(error: &reqwest::Error) -> String {
     let inner = quorate_base::types::root_cause(error);

@@ -30,6 +30,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::{CatalogFor, Services};
 pub(crate) use address::probed_ip;
 pub use handler::{HandlerError, run_handler, shell};
+pub(super) use http::without_path;
 use quorate_base::definition::{CheckDefinition, Probe};
 use quorate_base::host::propagate_panic;
 use quorate_base::types::Health;

@@ -8,6 +8,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use quorate_base::definition::ProbeTls;
 use quorate_base::tls::Rejection;
 use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
+use rustls::CertificateError::{NotValidForName, NotValidForNameContext};
 use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
 use rustls::InvalidMessage::InvalidContentType;
 use tokio::net::{TcpStream, UdpSocket};
@@ -67,11 +68,14 @@ pub(super) fn describe_error(error: &io::Error) -> String {
             return describe_error(inner);
         }
         if let Some(InvalidCertificate(why)) = inner.downcast_ref() {
+            let remedy = match why {
+                NotValidForName | NotValidForNameContext { .. } => {
+                    "Set tls_server_name to a name that the certificate has"
+                }
+                _ => "This machine must trust its CA, unless tls_skip_verify is set",
+            };
             let why = Rejection::of(why);
-            return format!(
-                "the certificate was rejected: {why}. This machine must trust its CA, unless \
-                 tls_skip_verify is set"
-            );
+            return format!("the certificate was rejected: {why}. {remedy}");
         }
         if inner.downcast_ref() == Some(&InvalidMessage(InvalidContentType)) {
             return "the server answers without TLS".to_owned();

@@ -187,7 +187,7 @@ async fn service_is_out_of_the_catalog_while_a_rejected_check_of_another_token_i
         assert!(line.starts_with("check extra: "), "{line}");
         assert!(line.contains("web has failed"), "{line}");
 
-        for (status, seconds, listed) in [(Health::Passing, 16, 1), (Health::Critical, 1, 0)] {
+        for (status, seconds, listed) in [(Health::Passing, 1, 1), (Health::Critical, 1, 0)] {
             world
                 .services
                 .update_ttl("extra", status, "")
@@ -197,6 +197,45 @@ async fn service_is_out_of_the_catalog_while_a_rejected_check_of_another_token_i
             assert_eq!(world.service_ids().len(), listed, "{status:?}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn end_of_maintenance_fails_until_the_service_is_back_in_the_catalog() {
+    let world = World::new().await;
+    let services = &world.services;
+    world.register(json!({"Name": "web"})).await;
+    *world.catalog.denied.lock().unwrap() = Some("Register");
+    for is_on in [true, false] {
+        services.maintain(Some("web"), is_on, "").await.unwrap();
+        services.maintenance_synced(Some("web")).await.unwrap_err();
+    }
+    *world.catalog.denied.lock().unwrap() = None;
+    services.maintenance_synced(Some("web")).await.unwrap();
+    assert_eq!(world.service_ids(), ["web"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_maintenance_of_the_node_fails_and_withholds_all_services() {
+    let world = World::new().await;
+    let services = &world.services;
+    world.register(with_ttl("web")).await;
+    *world.catalog.denied.lock().unwrap() = Some("_node_maintenance");
+    services.maintain(None, true, "").await.unwrap();
+    let error = services.maintenance_synced(None).await.unwrap_err();
+    assert!(
+        error.to_string().contains("kept out of the catalog"),
+        "{error}"
+    );
+    let later = definition(with_ttl("later"));
+    services.register(later, false).await.unwrap();
+    sleep(Duration::from_mins(5)).await;
+    assert_eq!(world.service_ids(), [""; 0]);
+
+    *world.catalog.denied.lock().unwrap() = None;
+    services.maintain(None, false, "").await.unwrap();
+    services.maintenance_synced(None).await.unwrap();
+    assert_eq!(world.service_ids(), ["later", "web"]);
+    assert_eq!(world.items().checks.len(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -25,7 +25,7 @@ async fn services_sync_with_their_tokens_despite_one_bad_token() {
     );
     let files = format!(
         "-hcl=services {{ name = \"refused\" token = \"unknown\" }} services {{ name = \"web\" token = \"{}\" }} \
-         checks {{ name = \"tokenless\" service_id = \"web\" ttl = \"1h\" }}",
+         checks {{ name = \"tokenless\" service_id = \"web\" ttl = \"1h\" status = \"passing\" }}",
         web.secret
     );
     let mut client = client(

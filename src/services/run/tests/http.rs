@@ -150,4 +150,17 @@ fn shown_urls_lack_what_may_be_a_secret() {
     let url = "https://user:pass@hooks.example:8443/T0/key?apikey=key";
     assert_eq!(shown(url), "https://user:***@hooks.example:8443/T0/key?***");
     assert_eq!(origin(url), "https://hooks.example:8443/***");
+    let answered = format!(
+        "HTTP GET {}: 404 Not Found Output: Cannot GET /T0/key",
+        shown(url)
+    );
+    assert_eq!(
+        without_path(&answered, url),
+        "HTTP GET https://hooks.example:8443/***: 404 Not Found Output: Cannot GET /***"
+    );
+    let failed = format!("GET {:?}: refused", shown(url));
+    assert_eq!(
+        without_path(&failed, url),
+        r#"GET "https://hooks.example:8443/***": refused"#
+    );
 }
