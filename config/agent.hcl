@@ -96,7 +96,7 @@ locality {
 
 # Agents to join, retrying until successful: addresses, DNS names, or cloud auto-join strings
 # such as `provider=aws tag_key=role tag_value=prod-server`. Give each cluster its own tag. May
-# be repeated. Flag: -retry-join.
+# be repeated. Reloadable. Flag: -retry-join.
 #retry_join = ["10.0.0.5"]
 
 # Maximum delay between join attempts for each retry_join entry. Early retries come sooner.
@@ -107,7 +107,7 @@ locality {
 # retries forever. Flag: -retry-max.
 retry_max = 0
 
-# Alias for retry_join. May be repeated. Flag: -join.
+# Alias for retry_join. May be repeated. Reloadable. Flag: -join.
 #start_join = ["10.0.0.6"]
 
 # Rejoin the previously known members at startup, even after this agent has left the cluster.
@@ -137,7 +137,7 @@ encrypt_verify_outgoing = true
 
 # The only networks whose agents may join, such as 10.0.0.0/8. By default, an agent without
 # credentials admits private networks, the members, and the machines that it is told to join.
-# Flag: -serf-lan-allowed-cidrs.
+# Reloadable. Flag: -serf-lan-allowed-cidrs.
 #serf_lan_allowed_cidrs = ["10.0.0.0/8"]
 
 # Neither read nor write the keyring in the data directory. A restart then undoes the changes
@@ -538,7 +538,8 @@ ports {
 
 addresses {
   # IP addresses that the HTTP API listens on, and unix sockets such as unix:///run/consul.sock,
-  # separated by spaces. Defaults to client_addr.
+  # separated by spaces. Defaults to client_addr, or to its loopback part if HTTPS demands
+  # client certificates.
   #http = "10.0.0.8"
 
   # Like addresses.http, for the HTTPS API.
@@ -575,15 +576,32 @@ http_config {
   # -allow-write-http-from.
   #allow_write_http_from = ["127.0.0.0/8"]
 
-  # Host names under which a browser may use an API that needs no token, through a proxy on this
-  # machine. Other names are refused, because a web page can point its own name at 127.0.0.1.
+  # Host names under which a browser may use an API that needs no token. Other names are
+  # refused, because a web page can point its own name at this agent. Reloadable.
   #allowed_hosts = ["consul.example.org"]
 
   # Answer requests with ?cached from the agent's cache.
   use_cache = true
+
+  # Time limit for the head of a request, from its first byte. At least 1s.
+  read_header_timeout = "10s"
+
+  # Time limit for the body of a request, unless that is a snapshot. At least 1s.
+  read_timeout = "30s"
+
+  # How long a client may accept nothing of a response. The wait of a blocking query does not
+  # count. At least 1s.
+  write_timeout = "30s"
+
+  # How long a connection may stay idle. Go's clients give one up after 90s, and should do so
+  # first. At least 10s.
+  idle_timeout = "120s"
 }
 
 limits {
+  # Maximum size of a request's body in bytes, except for values, transactions and snapshots.
+  http_max_request_body_size = 524288
+
   # Maximum number of API connections from one address with one token. 0 means no limit.
   # Reloadable.
   http_max_conns_per_client = 200
@@ -638,8 +656,9 @@ domain = "consul."
 #recursors = ["10.0.0.2"]
 
 dns_config {
-  # Networks besides loopback whose queries a server answers with the token from its secret
-  # file, such as 10.0.0.0/8. Whoever is in them can look up all names. Reloadable.
+  # Networks whose queries an agent answers with the token that the cluster has issued to it,
+  # such as 10.0.0.0/8. Whoever is in them can look up all names. Loopback always counts, and on
+  # a client so do private networks. Reloadable.
   #trusted_cidrs = ["10.0.0.0/8"]
 
   # Allow any server to answer DNS queries, not only the leader. Reloadable.
@@ -758,10 +777,11 @@ enable_agent_tls_for_checks = false
 ### Consensus
 
 # Number of log entries between two snapshots; up to 8 times as many with a large state.
+# Reloadable.
 raft_snapshot_threshold = 16384
 
 # Log entries that are kept after a snapshot, so that a server that is slightly behind doesn't
-# need the whole snapshot.
+# need the whole snapshot. Reloadable.
 raft_trailing_logs = 10240
 
 performance {
@@ -933,8 +953,9 @@ telemetry {
   disable_hostname = false
 
   # Metric name prefixes, each preceded by + to allow or - to block. The longest match wins.
+  # Reloadable.
   #prefix_filter = ["-consul.raft"]
 
-  # Allow metrics that match no prefix_filter.
+  # Allow metrics that match no prefix_filter. Reloadable.
   filter_default = true
 }

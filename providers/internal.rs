@@ -2,7 +2,7 @@
 //! change or remove it. The same holds for a method or field elsewhere in this crate that names one
 //! of these types.
 
-pub use crate::common::answer::Phase;
+pub use crate::common::answer::{Phase, is_private};
 pub use crate::common::aws_identity::{AwsCredentials, AwsSource};
 pub use crate::common::error::{chain, root_cause, sources};
 pub use crate::common::grammar::{Broken, KEYS_MAX, Mistake, Pairs, TEXT_BYTES_MAX, is_plain};

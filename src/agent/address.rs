@@ -59,6 +59,12 @@ pub(crate) fn local_addresses() -> Vec<LocalAddress> {
     Real.interfaces().fixed()
 }
 
+/// The prefix length with which an interface of this machine has `ip`; `None` if none has it.
+pub(crate) fn prefix_of(ip: IpAddr) -> Option<u8> {
+    let mut networks = Real.interfaces().0.into_iter().map(|own| own.net);
+    Some(networks.find(|net| net.addr() == ip)?.prefix_len())
+}
+
 /// The address that the agent has picked before, if it is a member of a cluster.
 pub(crate) fn kept(config: &Config) -> Option<LocalAddress> {
     let dir = config.data_dir.as_deref()?;

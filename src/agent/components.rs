@@ -169,7 +169,7 @@ impl Components {
         if credentials.is_empty() {
             credentials.push_str("no credentials");
         }
-        let allowed = &self.config.gossip_lan.allowed;
+        let allowed = &self.settings.now().gossip_lan.allowed;
         if !allowed.is_empty() {
             format!(
                 "{credentials}; only machines in {} can join",

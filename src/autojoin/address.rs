@@ -8,6 +8,9 @@
 //! 4. The routes to the other join addresses start at one address.
 //! 5. There is no such route, and only one private address is not on a container bridge.
 //!
+//! Some Kubernetes networks take their addresses from 198.18.0.0/15 or 240.0.0.0/4, but so do proxies
+//! for interfaces that lead nowhere. Rules 2 and 5 count such an address only if the machine has no other.
+//!
 //! Rules 1 and 2 need no lookup. A container bridge is chosen only if it has the machine's only
 //! private address, and no join address lies beyond the bridge.
 //!
@@ -50,7 +53,7 @@ impl LocalAddress {
     }
 
     fn describe(&self) -> String {
-        let kind = if is_private(self.ip) {
+        let kind = if is_private(self.ip) || is_last_resort(self.ip) {
             ""
         } else {
             "the public "
@@ -178,7 +181,10 @@ impl Machine {
                 "the agent used that interface in its last run",
             ));
         }
-        let ip = self.only_private?;
+        let usable = self.addresses.iter().filter(|own| own.is_usable());
+        let sole = only_of_first_family(&usable.map(|own| own.ip).collect());
+        let ip = sole.filter(|ip| is_last_resort(*ip));
+        let ip = ip.or(self.only_private)?;
         let is_bridge = |own: &LocalAddress| own.ip == ip && own.is_on_bridge();
         (!self.addresses.iter().any(is_bridge)).then(|| choice(ip, ONLY_PRIVATE))
     }
@@ -268,6 +274,13 @@ fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
 fn only_of_first_family(ips: &BTreeSet<IpAddr>) -> Option<IpAddr> {
     let has_ipv4 = ips.iter().any(IpAddr::is_ipv4);
     only(ips.iter().copied().filter(|ip| ip.is_ipv4() == has_ipv4))
+}
+
+const fn is_last_resort(ip: IpAddr) -> bool {
+    match ip {
+        IpAddr::V4(ip) => matches!(ip.octets(), [198, 18 | 19, ..] | [240..=255, ..]),
+        IpAddr::V6(_) => false,
+    }
 }
 
 /// The ranges of RFC 1918 and RFC 4193, and that of RFC 6598, which VPNs and some clouds use.
@@ -361,6 +374,19 @@ mod tests {
                 why.contains(wanted) && why.contains("advertise_addr"),
                 "{why}"
             );
+        }
+    }
+
+    #[test]
+    fn benchmark_or_reserved_address_is_taken_only_if_there_is_no_other() {
+        let chosen = |addresses| Some(machine(addresses).choose_without_lookup()?.ip.to_string());
+        for (addresses, wanted) in [
+            ("eth0=240.0.0.5", Some("240.0.0.5")),
+            ("eth0=198.19.0.5 docker0=172.17.0.1", Some("198.19.0.5")),
+            ("tun0=198.18.0.1 eth0=10.0.0.5", Some("10.0.0.5")),
+            ("tun0=198.18.0.1 eth0=203.0.113.5", None),
+        ] {
+            assert_eq!(chosen(addresses).as_deref(), wanted, "{addresses}");
         }
     }
 

@@ -297,15 +297,32 @@ impl Config {
     }
 
     /// Returns the addresses that the API listens on: for HTTPS if `is_tls`, otherwise for plain
-    /// HTTP. Falls back to `client_addrs` if that protocol has no addresses configured.
+    /// HTTP. Falls back to `client_addrs` if that protocol has no addresses configured. If HTTPS
+    /// demands certificates, plain HTTP gets only the loopback part of those.
     pub(super) fn api_addrs(&self, is_tls: bool) -> Vec<ApiAddress> {
         let own = if is_tls {
             &self.https_addrs
         } else {
             &self.http_addrs
         };
-        let clients = self.client_addrs.iter().copied().map(ApiAddress::Ip);
+        let is_local_only = !is_tls && self.keeps_http_on_loopback();
+        let clients = self.client_addrs.iter().filter_map(|ip| match ip {
+            _ if !is_local_only || ip.is_loopback() => Some(*ip),
+            _ if ip.is_unspecified() => Some(Ipv4Addr::LOCALHOST.into()),
+            _ => None,
+        });
+        let clients = clients.map(ApiAddress::Ip);
         own.clone().unwrap_or_else(|| clients.collect())
+    }
+
+    /// Whether plain HTTP leaves out some of `client_addrs`, because it would be a way around the
+    /// certificates that HTTPS demands there.
+    pub(super) fn keeps_http_on_loopback(&self) -> bool {
+        self.http_addrs.is_none()
+            && self.ports.http.is_some()
+            && self.https_port.is_some()
+            && self.tls_of_https().verify_incoming
+            && self.client_addrs.iter().any(|ip| !ip.is_loopback())
     }
 
     /// Returns the addresses that the API listens on. Plain HTTP addresses come before HTTPS

@@ -79,6 +79,16 @@ pub struct HttpConfig {
     pub max_conns_per_client: usize,
     /// How long a client's TLS handshake may take.
     pub handshake_within: Duration,
+    /// How long a connection may wait for its next request.
+    pub idle_timeout: Duration,
+    /// How long the head of a request may take, from its first byte.
+    pub read_header_timeout: Duration,
+    /// How long the body of a request may take.
+    pub read_timeout: Duration,
+    /// How long a client may accept nothing of a response.
+    pub write_timeout: Duration,
+    /// Maximum size of a request's body in bytes, unless its endpoint has a limit of its own.
+    pub max_body_bytes: usize,
     /// Maximum size of a key's value, in bytes.
     pub max_value_bytes: usize,
     /// Maximum size of a transaction in bytes.

@@ -8,7 +8,8 @@ use std::time::Duration;
 use quorate_providers::internal::Phase;
 use quorate_providers::{Instance, MachineAnswer, MachineState};
 
-/// A machine is gone for good once two answers say so that are this far apart, with no other between them.
+/// A machine is gone for good once two answers say so that are this far apart. An answer between them
+/// that it exists starts the count again; one that says nothing, such as an error, does not.
 pub const CONFIRMATION: Duration = Duration::from_secs(10);
 
 /// What a provider has answered about one machine.

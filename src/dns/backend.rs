@@ -1,5 +1,6 @@
 //! The interface through which the DNS server reads the agent's catalog and clock.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use quorate_api::Reader;
@@ -11,8 +12,9 @@ use quorate_state::Instance;
 #[derive(Clone)]
 pub struct Backend {
     pub reader: Reader,
-    /// If set, `reader` serves only loopback and `dns_config.trusted_cidrs`, and this one the rest.
+    /// If set, `reader` serves only what `is_near` and `dns_config.trusted_cidrs`, and this one the rest.
     pub remote_reader: Option<Reader>,
+    pub is_near: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
     /// The agent's node name, for prepared queries that sort by distance from it.
     pub node: String,
     /// The wall clock, in milliseconds since the Unix epoch.

@@ -10,7 +10,6 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{Name, Record, RecordType};
 use quorate_api::query::{self, Typed};
 use quorate_api::{Consistency, Criteria, ErrorKind, Options, ReadResult, Reader, Resolution};
-use quorate_base::acl::{Authorizer, Level, Resource};
 use quorate_base::log::debug;
 use quorate_base::types::duration;
 use quorate_state::{Instance, PreparedAnswer, PreparedRead};
@@ -100,28 +99,18 @@ impl Responder {
         question: &Question<'_>,
     ) -> Result<Records, ResponseCode> {
         match self.found(reader, &target, question).await {
-            Err(ResponseCode::NXDomain) => Err(Box::pin(self.absent(Some(&target))).await),
+            Err(ResponseCode::NXDomain) if target != Target::Nothing => {
+                Err(Box::pin(self.absent()).await)
+            }
             found => found,
         }
     }
 
-    /// The code for a target, or an address, that was not found. Only a token that could have seen it may
-    /// deny that it exists. The rights alone decide, so the code tells nothing about hidden names.
-    pub(super) async fn absent(&self, target: Option<&Target>) -> ResponseCode {
-        let sees = |rights: &Authorizer| match target {
-            Some(Target::Nothing | Target::Address(_)) => true,
-            Some(Target::Node(name)) => rights.allows(Resource::Node, Level::Read, name),
-            Some(Target::Service { name, .. }) => {
-                rights.allows(Resource::Service, Level::Read, name)
-                    && rights.reads_all(Resource::Node)
-            }
-            Some(Target::Query(_)) | None => rights.reads_all(Resource::Node),
-        };
-        if matches!(target, Some(Target::Nothing)) {
-            return ResponseCode::NXDomain;
-        }
+    /// The code for a name that was not found, or that the token may not see. A resolver goes on with
+    /// its search list only after `NXDOMAIN`. A caller without any right learns that it is refused.
+    pub(super) async fn absent(&self) -> ResponseCode {
         match self.backend.reader.authorizer(Resolution::Cached).await {
-            Ok(rights) if sees(&rights) => ResponseCode::NXDomain,
+            Ok(rights) if rights.has_any_right() => ResponseCode::NXDomain,
             Ok(_) | Err(_) => ResponseCode::Refused,
         }
     }

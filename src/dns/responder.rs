@@ -67,8 +67,9 @@ impl Responder {
     /// The responder for the queries from this address.
     pub(crate) fn for_client(&self, ip: IpAddr) -> &Self {
         let ip = ip.to_canonical();
-        let is_trusted =
-            || ip.is_loopback() || self.settings.trusted.iter().any(|net| net.contains(&ip));
+        let is_trusted = || {
+            (self.backend.is_near)(ip) || self.settings.trusted.iter().any(|net| net.contains(&ip))
+        };
         self.remote
             .as_deref()
             .filter(|_| !is_trusted())
@@ -174,7 +175,7 @@ impl Responder {
         let owner = match found {
             Ok(Some(owner)) => owner,
             _ if !self.recursors.is_empty() => return None,
-            Ok(None) => return Some(Err(self.absent(None).await)),
+            Ok(None) => return Some(Err(self.absent().await)),
             Err(code) => return Some(Err(code)),
         };
         let mut records = Records::default();

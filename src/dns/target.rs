@@ -41,7 +41,7 @@ pub(super) fn read(labels: &[String], is_srv: bool) -> (Target, Option<&str>) {
     // A port may be named like a kind, as in `web.service.query.port.consul`.
     let port_name_at = labels
         .array_windows()
-        .rposition(|[before, _, after]| before == "service" && after == "port")
+        .rposition(|[before, _, after]| (before == "service" || before == "dc") && after == "port")
         .map(|before| before + 1);
     let mut numbered = labels.iter().map(String::as_str).enumerate();
     let Some((at, kind)) = numbered
@@ -56,7 +56,11 @@ pub(super) fn read(labels: &[String], is_srv: bool) -> (Target, Option<&str>) {
     };
     let parts = labels.get(..end).unwrap_or_default();
     let (port, place) = match labels.get(at + 1..).unwrap_or_default() {
-        [name, word, place @ ..] if kind == "service" && word == "port" => (Some(name), place),
+        [name, word, place @ ..] | [place @ .., name, word]
+            if kind == "service" && word == "port" =>
+        {
+            (Some(name), place)
+        }
         place => (None, place),
     };
     let datacenter = match place {
@@ -175,6 +179,21 @@ mod tests {
             assert_eq!(asked("v1.web"), service("web", Some("v1")));
             assert_eq!(asked("v1.2.web"), service("web", Some("v1.2")));
             assert_eq!(asked("node"), service("node", None));
+        }
+    }
+
+    #[test]
+    fn port_and_datacenter_come_in_any_order() {
+        for port in ["metrics", "query"] {
+            for name in [
+                "web.service.PORT.port.dc2.dc",
+                "web.service.dc2.dc.PORT.port",
+            ] {
+                let name = name.replace("PORT", port);
+                let labels: Vec<_> = name.split('.').map(str::to_owned).collect();
+                let wanted = super::service(&labels[..1], Some(port.to_owned()));
+                assert_eq!(super::read(&labels, true), (wanted, Some("dc2")), "{name}");
+            }
         }
     }
 

@@ -53,6 +53,8 @@ pub struct GossipConfig {
     pub spread: Spread,
     /// `serf_lan_allowed_cidrs`; see [`Trust`](super::Trust).
     pub allowed: Vec<ipnet::IpNet>,
+    /// The prefix length of the advertised address, if an interface of this machine has it.
+    pub prefix: Option<u8>,
 }
 
 /// How updates are gossiped. The defaults are memberlist's.

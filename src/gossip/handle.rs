@@ -93,7 +93,8 @@ impl Gossip {
             let addr = announcement.gossip_addr;
             return Err(GossipError::Advertise { addr });
         }
-        let trust = Trust::new(announcement.gossip_addr.ip(), config.allowed);
+        let own = announcement.gossip_addr.ip();
+        let trust = Trust::new(own, config.prefix, config.allowed);
         let random = (rand::make_rng::<StdRng>(), Instant::now());
         let mut encryption = Encryption::new(config.keys);
         encryption.verify_incoming = !config.accepts_unencrypted;

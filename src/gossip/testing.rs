@@ -34,6 +34,7 @@ pub fn config(bind: SocketAddr, announcement: Announcement) -> GossipConfig {
         strays: [].into(),
         spread: Spread::default(),
         allowed: Vec::new(),
+        prefix: None,
     }
 }
 

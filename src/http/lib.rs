@@ -33,6 +33,5 @@ pub use quorate_api::node::{
 };
 pub use server::Api;
 pub use server::listener::Listener;
-pub use server::request::VALUE_BYTES_MAX;
 pub use v1::coordinate::NodeCoordinateJson;
 pub use v1::keyring::KeyringJson;

@@ -17,8 +17,8 @@ use std::sync::{Arc, Mutex};
 
 use openraft::errors::Fatal;
 use quorate_base::host::lock;
+use tokio::sync::watch;
 
-use super::RaftConfig;
 use super::machine::{Machine, Published};
 use super::network::Connector;
 use super::snapshot::SnapshotStore;
@@ -102,12 +102,19 @@ impl LogSizes {
     }
 }
 
+/// The two counts of [`RaftConfig`](super::RaftConfig) that may change while raft runs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Counts {
+    pub(super) snapshot_threshold: u64,
+    pub(super) trailing_logs: u64,
+}
+
 /// Triggers the snapshots and purges of one raft node.
 pub(super) struct Compaction {
     raft: openraft::Raft<TypeConfig, Machine>,
     published: Arc<Published>,
     snapshots: Arc<SnapshotStore>,
-    config: RaftConfig,
+    counts: watch::Receiver<Counts>,
     /// The first index that the budget has room for. openraft does not purge what it is still
     /// sending, so replication of earlier entries must be broken off.
     kept_from: Arc<AtomicU64>,
@@ -119,20 +126,20 @@ impl Compaction {
         raft: &openraft::Raft<TypeConfig, Machine>,
         published: &Arc<Published>,
         connector: &Connector,
-        config: RaftConfig,
+        counts: watch::Receiver<Counts>,
     ) {
         let compaction = Self {
             raft: raft.clone(),
             published: Arc::clone(published),
             snapshots: Arc::clone(&connector.snapshots),
-            config,
+            counts,
             kept_from: Arc::clone(&connector.kept_from),
         };
         tokio::spawn(compaction.run());
     }
 
     async fn run(self) -> Option<()> {
-        let (raft, threshold) = (&self.raft, self.config.snapshot_threshold);
+        let raft = &self.raft;
         let count = |last: Option<LogId>| last.map_or(0, |id| id.index().saturating_add(1));
         let (mut applied, mut snapshot) =
             (raft.watch_apply_progress(), raft.watch_snapshot_progress());
@@ -143,6 +150,7 @@ impl Compaction {
                 purged = covered;
                 self.purge(covered).await.ok()?;
             }
+            let threshold = self.counts.borrow().snapshot_threshold;
             let entries = count(applied.get()).saturating_sub(covered);
             let uploaded = u64::try_from(self.published.shared_state().upload_bytes());
             let budget = self.budget().saturating_add(uploaded.unwrap_or(u64::MAX));
@@ -169,7 +177,7 @@ impl Compaction {
     /// Purges the log after a snapshot of `covered` entries, except for the trailing entries.
     async fn purge(&self, covered: u64) -> Result<(), Fatal<TypeConfig>> {
         let by_bytes = self.published.log_sizes.trim(covered, self.budget());
-        let by_count = covered.saturating_sub(self.config.trailing_logs);
+        let by_count = covered.saturating_sub(self.counts.borrow().trailing_logs);
         let by_restore = Some(self.published.log_sizes.restored()).filter(|end| *end <= covered);
         let start = by_bytes.max(by_count).max(by_restore.unwrap_or_default());
         if let Some(last) = start.checked_sub(1) {

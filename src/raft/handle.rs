@@ -19,7 +19,7 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
 
 use super::admission::Admission;
-use super::compaction::Compaction;
+use super::compaction::{Compaction, Counts};
 use super::config::Timers;
 use super::disks::{self, Disks};
 use super::error::{HandleError, RaftError, ReadError, WriteError, root_cause};
@@ -69,6 +69,7 @@ pub(super) struct Inner {
     book: Arc<AddressBook>,
     view: watch::Receiver<RaftView>,
     read_batches: ReadBatches,
+    counts: watch::Sender<Counts>,
     pub(super) admission: Admission,
     suspends: Suspends,
     pub(super) snapshot_syncs: SyncTimes,
@@ -138,12 +139,17 @@ impl Raft {
             timers,
         };
         tokio::spawn(pace.run());
-        Compaction::spawn(&raft, &published, &connector, config);
+        let counts = watch::Sender::new(Counts {
+            snapshot_threshold: config.snapshot_threshold,
+            trailing_logs: config.trailing_logs,
+        });
+        Compaction::spawn(&raft, &published, &connector, counts.subscribe());
         let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers);
         let inner = Arc::new(Inner {
             view: view::spawn(status, raft.metrics(), raft.server_metrics()),
             lost: age::spawn(raft.metrics(), Arc::clone(&inbox), timers),
             read_batches: ReadBatches::default(),
+            counts,
             admission: Admission::default(),
             suspends: Suspends::new(wall),
             snapshot_syncs: connector.snapshots.sync_times.clone(),
@@ -165,6 +171,14 @@ impl Raft {
         let raft = Self { inner };
         tokio::spawn(disks::run(raft.clone(), connector));
         Ok(raft)
+    }
+
+    /// Changes these two settings of [`RaftConfig`], from the next entry on.
+    pub fn compact_after(&self, snapshot_threshold: u64, trailing_logs: u64) {
+        self.inner.counts.send_replace(Counts {
+            snapshot_threshold: snapshot_threshold.max(1),
+            trailing_logs,
+        });
     }
 
     /// Whether this node has no log entry and has never voted. Only such a node may take part in

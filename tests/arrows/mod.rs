@@ -178,7 +178,7 @@ fn pure_modules_use_no_clock_randomness_io_or_log() {
         let helpers = [
             "parse_duration",
             "decode_text",
-            "{chain, root_cause, sources}",
+            "{chain, is_private, root_cause, sources}",
         ];
         let code = helpers.iter().fold(source.code, |code, helper| {
             code.replace(&format!("quorate_providers::internal::{helper}"), "")

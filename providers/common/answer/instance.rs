@@ -237,13 +237,17 @@ pub(crate) const fn is_reachable(ip: &IpAddr) -> bool {
     !is_local && !ip.is_loopback()
 }
 
-/// Whether `ip` is loopback, link-local, or in a private range (RFC 1918, RFC 6598, RFC 4193).
-const fn is_private(ip: IpAddr) -> bool {
+/// Whether the internet does not route `ip`: it is loopback, link-local, or in a range of private networks.
+pub const fn is_private(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => {
-            // 100.64.0.0/10, the range for carrier-grade NAT.
-            let is_shared = ip.to_bits() >> 22 == 0x6440_0000 >> 22;
-            ip.is_private() || ip.is_loopback() || ip.is_link_local() || is_shared
+            // VPNs and Kubernetes networks also use the ranges for carrier-grade NAT (RFC 6598),
+            // for benchmarks (RFC 2544), and the reserved one (RFC 1112).
+            let is_borrowed = matches!(
+                ip.octets(),
+                [100, 64..=127, ..] | [198, 18 | 19, ..] | [240..=255, ..]
+            );
+            ip.is_private() || ip.is_loopback() || ip.is_link_local() || is_borrowed
         }
         IpAddr::V6(ip) => ip.is_loopback() || ip.is_unique_local() || ip.is_unicast_link_local(),
     }

@@ -18,7 +18,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 pub(crate) use instance::is_reachable;
-pub use instance::{Address, AddressKind, Instance, Seen};
+pub use instance::{Address, AddressKind, Instance, Seen, is_private};
 pub use notes::Notes;
 pub use starting::Starting;
 pub use state::Phase;

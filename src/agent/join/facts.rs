@@ -22,7 +22,7 @@ const LEADERLESS: Duration = Duration::from_secs(10);
 
 impl JoinDriver {
     /// Filters the addresses saved by the previous run, so that the agent does not contact members
-    /// that have left. Any other kind of `entry` is returned unchanged.
+    /// that have left, or the next owner of a public address. Any other kind of `entry` is returned unchanged.
     pub(super) fn without_left_members(&self, entry: Source) -> Source {
         let Source::Remembered(mut peers) = entry else {
             return entry;
@@ -35,7 +35,10 @@ impl JoinDriver {
             here.next_back()
                 .is_some_and(|member| member.status == MemberStatus::Left)
         };
-        peers.retain(|addr| !has_left(addr));
+        let admission = self.inputs.admission.as_deref();
+        let is_vacated =
+            |addr: &SocketAddr| admission.is_some_and(|server| server.is_vacated(addr.ip()));
+        peers.retain(|addr| !has_left(addr) && !is_vacated(addr));
         Source::Remembered(peers)
     }
 

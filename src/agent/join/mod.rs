@@ -39,6 +39,7 @@ use quorate_gossip::{Gossip, Roster};
 use quorate_raft::Raft;
 use quorate_raft::view::RaftView;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::End;
@@ -51,7 +52,7 @@ use lookup::{Listed, Lookup, Unresolved};
 
 use files::Files;
 pub(crate) use log::failures;
-pub(crate) use lookup::announce::Announcement;
+use lookup::announce::Announcement;
 use memory::StoredAddresses;
 pub(crate) use sources::Sources;
 pub(crate) use status::{SourceStatus, provider_lacking_self};
@@ -108,6 +109,10 @@ pub(crate) struct JoinDriver {
     inputs: Inputs,
     engine: Engine,
     sources: Sources,
+    /// The settings that `sources` come from.
+    config: Arc<Config>,
+    /// Answers the mDNS queries of other agents, if a source says so.
+    announcing: JoinSet<()>,
     evidence: watch::Sender<Evidence>,
     work: FuturesUnordered<BoxFuture<'static, Done>>,
     files: Files,
@@ -157,6 +162,17 @@ fn is_interval_unset(config: &Config) -> bool {
     !config.has_retry_interval && config.retry_interval == Policy::default().interval
 }
 
+fn engine(inputs: &Inputs, sources: &Sources) -> Engine {
+    let (config, is_server) = (inputs.settings.borrow(), inputs.raft.is_some());
+    let has_no_cluster = inputs.membership.cluster().is_none();
+    let engine = Engine::new(policy(&config, is_server, has_no_cluster), sources.costs())
+        .polling(has_no_cluster && is_interval_unset(&config));
+    if is_server {
+        return engine;
+    }
+    engine.of_client(!has_no_cluster && sources.is_stored(SourceId(0)))
+}
+
 impl JoinDriver {
     pub(crate) fn new(
         inputs: Inputs,
@@ -164,20 +180,12 @@ impl JoinDriver {
         evidence: watch::Sender<Evidence>,
         source_statuses: watch::Sender<Vec<SourceStatus>>,
     ) -> Self {
-        let has_no_cluster = inputs.membership.cluster().is_none();
-        let policy = policy(
-            &inputs.settings.borrow(),
-            inputs.raft.is_some(),
-            has_no_cluster,
-        );
-        let is_default = is_interval_unset(&inputs.settings.borrow());
-        let mut engine = Engine::new(policy, sources.costs()).polling(has_no_cluster && is_default);
-        if inputs.raft.is_none() {
-            engine = engine.of_client(!has_no_cluster && sources.is_stored(SourceId(0)));
-        }
+        let config = Arc::clone(&inputs.settings.borrow());
         let keeps_out = inputs.admission.as_deref().map(ServerAdmission::keeps_out);
         Self {
-            engine,
+            engine: engine(&inputs, &sources),
+            config,
+            announcing: JoinSet::new(),
             memory: StoredAddresses::default(),
             keeps_out: keeps_out.unwrap_or_else(|| watch::channel(false).1),
             files: Files::new(&inputs.lookup, sources.of_files()),
@@ -207,8 +215,7 @@ impl JoinDriver {
     pub(crate) async fn run(mut self) {
         let mut members = self.inputs.gossip.watch_roster();
         let mut cluster = self.inputs.membership.watch();
-        log::start(&self.sources);
-        self.handle(Event::Started);
+        self.start();
         loop {
             let due = self
                 .leader_due()
@@ -225,12 +232,7 @@ impl JoinDriver {
                     self.check_fleet(&self.inputs.gossip.roster());
                 }
                 Some(source) = self.files.changed() => self.handle(Event::Changed(source)),
-                // After a configuration reload, query the join sources again, so that the operator
-                // sees the effect at once.
-                Ok(()) = self.inputs.settings.changed() => {
-                    self.inputs.lookup.directory().forget_refusals();
-                    self.handle(Event::Asked);
-                }
+                Ok(()) = self.inputs.settings.changed() => self.reload(),
                 changed = members.changed() => {
                     if changed.is_err() {
                         return;
@@ -253,6 +255,37 @@ impl JoinDriver {
                 }
             }
         }
+    }
+
+    fn start(&mut self) {
+        let own = self.inputs.gossip.own();
+        self.announcing = JoinSet::new();
+        if let Some(mdns) = Announcement::new(self.sources.queries(), own.node_id, own.gossip_addr)
+        {
+            self.announcing.spawn(mdns.run());
+        }
+        log::start(&self.sources);
+        self.handle(Event::Started);
+    }
+
+    /// Queries the join sources again, so that the operator sees the effect of a reload at once. If
+    /// they have changed, the search begins anew.
+    fn reload(&mut self) {
+        self.inputs.lookup.directory().forget_refusals();
+        let now = Arc::clone(&self.inputs.settings.borrow());
+        let before = std::mem::replace(&mut self.config, now);
+        let Some(sources) = self.sources.reloaded(&before, &self.config) else {
+            return self.handle(Event::Asked);
+        };
+        // Pending results carry the ids of the earlier sources.
+        self.work.clear();
+        self.joined.clear();
+        self.engine = engine(&self.inputs, &sources).succeeding(&self.engine);
+        self.files = Files::new(&self.inputs.lookup, sources.of_files());
+        self.statuses = sources.initial_status();
+        self.sources = sources;
+        self.check_fleet(&self.inputs.gossip.roster());
+        self.start();
     }
 
     fn note(&mut self, source: SourceId, detail: Detail) {

@@ -72,6 +72,18 @@ impl Sources {
         self
     }
 
+    /// The sources of reloaded settings, after the same stored addresses; `None` if they have not changed.
+    pub(super) fn reloaded(&self, before: &Config, now: &Config) -> Option<Self> {
+        if (&before.retry_join, &before.start_join) == (&now.retry_join, &now.start_join) {
+            return None;
+        }
+        // A reload accepts only entries that can be parsed.
+        let mut sources = Self::parse(now).ok()?;
+        let stored = self.entries.first().filter(|_| self.is_stored(SourceId(0)));
+        sources.entries.splice(..0, stored.cloned());
+        Some(sources)
+    }
+
     /// Returns the discovery state to report before any lookup has run. Every `retry_join` and
     /// `start_join` entry is marked as unresolved, so the bootstrap protocol knows that more
     /// servers may still turn up.
@@ -157,6 +169,7 @@ impl Sources {
         let lacking = providers.first().filter(|_| !is_listed);
         let mut evidence = Evidence {
             provider_lacking_self: lacking.map(|(id, _)| self.name(*id)),
+            has_provider: self.queries().next().is_some(),
             is_first_round_over: engine.sources().iter().all(join::Source::was_tried),
             ..Evidence::default()
         };

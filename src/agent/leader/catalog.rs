@@ -24,7 +24,7 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
-    /// Updates the catalog. No node is removed or marked critical unless `is_gone`. A server is
+    /// Updates the catalog. No node is removed or marked critical unless `is_gone`. A member is
     /// added only if the leader `admits` it.
     pub(super) async fn sweep(
         &mut self,

@@ -121,6 +121,7 @@ impl Reconciler {
             tokio::select! {
                 () = self.next_poll() => {}
                 () = checks.next() => {}
+                () = self.local.newcomers.arrived(), if self.components.tls.takes_tls_only() => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
             }
@@ -131,12 +132,29 @@ impl Reconciler {
     async fn sweep(&self, catalog: &mut Catalog, unreported: &mut Unreported, checks: &mut Checks) {
         let (raft, gossip) = (&self.raft, &self.gossip);
         let is_gone = |node| checks.is_gone(node);
-        catalog
-            .sweep(raft, gossip, self.admission.verdict(), is_gone)
-            .await;
+        let (is_admitted, is_proven) = (self.admission.verdict(), self.proven_members());
+        let admits = |member: &Member| is_admitted(member) && is_proven(member);
+        catalog.sweep(raft, gossip, admits, is_gone).await;
         self.keep_clients_on_consul(&catalog.stale_nodes);
         let writable_at = |node| self.local.writable_at(node);
         unreported.sweep(raft, &gossip.roster(), writable_at).await;
+    }
+
+    /// Tells whether a member has shown a certificate, if the servers demand one. The gossip key alone
+    /// must not put a name into DNS.
+    fn proven_members(&self) -> impl Fn(&Member) -> bool {
+        let is_demanded = self.components.tls.takes_tls_only();
+        let (status, state) = (self.raft.status(), self.raft.state());
+        move |member| {
+            let (id, name) = (member.info.node_id, member.info.name.as_str());
+            let is_voter = || status.voters().any(|it| it.peer.node_id == id);
+            !is_demanded
+                || state.node_id(name) == Some(id)
+                || state.enrolled_id(name) == Some(id)
+                || is_voter()
+                || self.local.newcomers.has(name)
+                || self.local.has_reported(id)
+        }
     }
 
     /// Warns of the clients that still run Consul, and renews their sessions. The holder of a lock

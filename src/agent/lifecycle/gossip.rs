@@ -73,6 +73,7 @@ pub(crate) async fn start(
         strays: base.membership.strays.clone(),
         spread: spread(config),
         allowed: config.gossip_lan.allowed.clone(),
+        prefix: crate::address::prefix_of(config.advertise_addr),
     };
     let gossip = Gossip::start(settings)?;
     base.generations.follow(&gossip);

@@ -80,6 +80,7 @@ impl Server {
             tls: base.tls.clone(),
             dir: base.dir.clone(),
             host: Arc::clone(&base.host),
+            prefix: crate::address::prefix_of(self.role.rpc_addr.ip()),
         };
         let datacenters = Datacenters::open(config, self.role.rpc_addr, inputs).await?;
         let issuer = Issuer::new(
@@ -106,7 +107,6 @@ impl Server {
         }
         let admission = Arc::new(ServerAdmission::new(admission::Inputs {
             denies: config.acl.default_policy() == Some(DefaultPolicy::Deny),
-            has_provider: sources.queries().next().is_some(),
             tls: base.tls.clone(),
             raft: raft.clone(),
             gossip: gossip.clone(),
@@ -138,7 +138,7 @@ impl Server {
             bootstrap: Arc::new(bootstrap),
             admission,
             local,
-            stores: stores.map(|stores| stores.with_addresses(sources.addresses())),
+            stores,
         };
         let resources = TaskResources {
             listener: self.listener,

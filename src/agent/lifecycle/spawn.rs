@@ -207,14 +207,21 @@ pub(super) fn why(components: &Arc<Components>, tasks: &Tasks, reader: Reader) {
     tasks.spawn("why", why::run(Arc::clone(components)));
 }
 
-/// Starts the tasks that keep the rates up to date.
+/// Starts the task that passes reloaded limits on.
 fn limits(components: &Components, tasks: &Tasks) {
-    let limiter = Arc::clone(&components.router.limiter);
+    let (limiter, raft) = (
+        Arc::clone(&components.router.limiter),
+        components.raft().cloned(),
+    );
     let mut settings = components.settings.watch();
     limiter.configure(settings.borrow_and_update().rates);
-    tasks.spawn("rates", async move {
+    tasks.spawn("limits", async move {
         while settings.changed().await.is_ok() {
-            limiter.configure(settings.borrow_and_update().rates);
+            let config = Arc::clone(&settings.borrow_and_update());
+            limiter.configure(config.rates);
+            if let Some(raft) = &raft {
+                raft.compact_after(config.raft_snapshot_threshold, config.raft_trailing_logs);
+            }
         }
     });
 }
@@ -250,10 +257,6 @@ pub(super) fn join(
     evidence: watch::Sender<Evidence>,
     source_statuses: watch::Sender<Vec<SourceStatus>>,
 ) {
-    let own = components.gossip.own();
-    if let Some(mdns) = join::Announcement::new(sources.queries(), own.node_id, own.gossip_addr) {
-        tasks.spawn("mdns", mdns.run());
-    }
     if let Some(waiting) =
         crate::cloud::late_plugin::watch(&components.config, components.end.clone())
     {

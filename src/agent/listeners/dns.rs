@@ -61,16 +61,17 @@ pub(crate) fn backend(components: &Components, reader: &Reader) -> Backend {
     let host = Arc::clone(&components.host);
     let machine = Arc::clone(&components.machine);
     let dns = &components.config.dns;
+    let (gossip, is_client) = (components.gossip.clone(), !components.is_server());
+    let has_issued_token = components.config.secret.is_set() || components.joiner.is_some();
     Backend {
+        // Containers and other machines of its networks often use a client as their name server.
+        is_near: Arc::new(move |ip| ip.is_loopback() || is_client && gossip.trust().is_near(ip)),
         preference: dns.prefer_zone.then(|| ZonePreference {
             own: Arc::new(move || machine.location().locality.clone()),
             least: dns.prefer_zone_min,
         }),
         reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
-        remote_reader: components
-            .config
-            .secret
-            .is_set()
+        remote_reader: has_issued_token
             .then(|| reader.for_caller(ApiCaller::of(TokenSetting::RemoteDns))),
         warnings: components.why.warnings.clone(),
         node: components.config.node_name.to_string(),

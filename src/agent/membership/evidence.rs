@@ -20,6 +20,8 @@ pub(crate) struct Evidence {
     pub(crate) reached: BTreeSet<SocketAddr>,
     /// The listed addresses at which a join attempt has ended, in whatever way.
     pub(crate) tried: BTreeSet<SocketAddr>,
+    /// Whether one of the join sources is a provider.
+    pub(crate) has_provider: bool,
     /// A provider, if there is one and none has listed an address of this agent.
     pub(crate) provider_lacking_self: Option<String>,
     /// The machines that the sources have described, each with all its addresses.

@@ -19,6 +19,7 @@ use super::cloud::Witness;
 use super::partners::peers;
 use super::role::Roles;
 use crate::components::Components;
+use crate::join::Sources;
 use crate::membership::evidence::Evidence;
 
 /// How often a server looks for a new manifest.
@@ -183,7 +184,8 @@ impl<'a> Observer<'a> {
             member,
             peers,
             sources: self.stores.sources(),
-            addresses: self.stores.addresses.clone(),
+            addresses: Sources::parse(&components.settings.now())
+                .map_or_default(|it| it.addresses()),
             held,
             released,
             heard: BTreeSet::new(),

@@ -16,7 +16,7 @@ use quorate_base::acl::ApiCaller;
 use quorate_base::host::sleep_to_tick;
 use quorate_base::log::debug;
 use quorate_base::tls::Tls;
-use quorate_base::types::{Member, NodeId, Warning, WarningCode, short_list};
+use quorate_base::types::{Health, Member, NodeId, Warning, WarningCode, short_list};
 use quorate_gossip::members::alive_servers;
 use quorate_gossip::{Gossip, StoredMembers};
 use quorate_raft::Raft;
@@ -44,7 +44,6 @@ const JOIN_PATIENCE: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Inputs {
     pub(crate) denies: bool,
-    pub(crate) has_provider: bool,
     pub(crate) tls: Tls,
     pub(crate) raft: Raft,
     pub(crate) gossip: Gossip,
@@ -85,15 +84,15 @@ impl ServerAdmission {
         let (members, own) = (inputs.gossip.servers(), inputs.gossip.own());
         let evidence = inputs.evidence.borrow();
         let founds_alone = own.server().map(expectation) == Some(Expectation::Servers(1));
-        // The others were told to join this one, which has nothing to go by and no data yet.
+        // The others were told to join this one, which has no data yet, and only their networks to go by.
         let awaits_founders = own.cluster.is_none()
             && !founds_alone
             && evidence.is_first_round_over
             && evidence.listed.is_empty()
-            && !inputs.has_provider
+            && !evidence.has_provider
             && !self.has_named_one.load(Ordering::Relaxed);
         let named = alive_servers(&members).filter(|(member, _)| {
-            awaits_founders
+            awaits_founders && inputs.gossip.trust().is_near(member.info.gossip_addr.ip())
                 || member.info.node_id == own.node_id
                 || evidence.listed.contains(&member.info.gossip_addr)
                 || own.cluster.is_some() && member.info.cluster == own.cluster
@@ -241,12 +240,26 @@ impl ServerAdmission {
     }
 }
 
+impl ServerAdmission {
+    /// Whether a stored public address is that of a client that has failed. Contacting the address
+    /// would admit its next owner.
+    pub(crate) fn is_vacated(&self, ip: IpAddr) -> bool {
+        let state = self.inputs.raft.shared_state();
+        let has_failed = |node| state.health(node, SERF_HEALTH) == Some(Health::Critical);
+        !self.inputs.gossip.trust().is_near(ip)
+            && state.nodes_at(ip).any(has_failed)
+            && !self.has_one_at(ip)
+    }
+}
+
 impl StoredMembers for ServerAdmission {
-    /// Only the leader gives a node this check, so external nodes do not count.
+    /// Only the leader gives a node this check, so external nodes do not count. Neither do failed
+    /// clients, because clouds give their public addresses to strangers.
     fn has_one_at(&self, ip: IpAddr) -> bool {
         let state = self.inputs.raft.shared_state();
         let mut nodes = state.nodes_at(ip);
-        nodes.any(|node| state.health(node, SERF_HEALTH).is_some())
+        nodes.any(|node| state.health(node, SERF_HEALTH) == Some(Health::Passing))
+            || (self.inputs.raft.status().peers.iter()).any(|entry| entry.peer.rpc_addr.ip() == ip)
     }
 }
 

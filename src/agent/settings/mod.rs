@@ -16,12 +16,13 @@ use quorate_base::log::{error, info, warn};
 use quorate_base::telemetry::Level;
 use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::{Warning, WarningCode, join_with};
-use quorate_config::{AclConfig, Config, DnsConfig, HttpConfig, Setting};
+use quorate_config::{AclConfig, Config, DnsConfig, HttpConfig, JoinSource, Setting};
 use quorate_enrol::{Issuer, Rules};
 use quorate_gossip::Gossip;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::join::Sources;
 use crate::membership::gossip_keys;
 
 /// The callbacks that a running agent uses to reload its configuration and change the log level.
@@ -53,6 +54,8 @@ pub(crate) struct Settings {
     issuer: Option<Arc<Issuer>>,
     /// The digest of the environment file with which the process has started.
     environment: Option<[u8; 32]>,
+    /// See [`lending_providers`].
+    lending_providers: Vec<String>,
 }
 
 impl Settings {
@@ -68,7 +71,8 @@ impl Settings {
     ) -> (Self, mpsc::Receiver<ReloadRequest>) {
         let (reload_requests, receiver) = mpsc::channel(RELOAD_QUEUE_MAX);
         warn_of_unmet_needs(&warnings, &config);
-        let environment = config.files.environment();
+        let (environment, lending_providers) =
+            (config.files.environment(), lending_providers(&config));
         let now = watch::Sender::new(Arc::new(config));
         let settings = Self {
             now,
@@ -79,6 +83,7 @@ impl Settings {
             warnings,
             issuer,
             environment,
+            lending_providers,
         };
         (settings, receiver)
     }
@@ -161,6 +166,7 @@ impl Settings {
         let rpc = Tls::load_signed(&next.tls_of_rpc(), self.tls.signed());
         let rpc = rpc.map_err(|error| error.to_string())?;
         let rules = Rules::new(&next)?;
+        Sources::parse(&next).map_err(|error| error.to_string())?;
         let toggles_encryption = gossip_keys::toggles_encryption(&before, &next);
         let is_applied =
             |one: &&'static Setting| one.is_reloaded && !(toggles_encryption && is_key(one));
@@ -174,6 +180,7 @@ impl Settings {
         // Nothing fails from here on, so a reload applies everything or nothing.
         self.tls.take(&rpc);
         self.https.take(&https);
+        self.gossip.trust().allow(next.gossip_lan.allowed.clone());
         self.check_secret_file(&next);
         next.files.needs_restart = self.warn_of_restart(&before, &next, &need_restart);
         warn_of_unmet_needs(&self.warnings, &next);
@@ -196,6 +203,9 @@ impl Settings {
         }
         if next.files.environment() != self.environment {
             names.push("the variables of consul.env");
+        }
+        if names.is_empty() && lending_providers(next) != self.lending_providers {
+            names.push("the provider that backups and cloud.enabled take from retry_join");
         }
         let names = names.join(", ");
         let warning = (!names.is_empty()).then(|| {
@@ -223,6 +233,14 @@ impl Settings {
     }
 }
 
+/// The provider strings of the join sources, if the agent has built its access to a cloud from them at its start.
+fn lending_providers(config: &Config) -> Vec<String> {
+    let is_lent = config.cloud.enabled || config.backup.has_store();
+    let entries = config.retry_join.iter().chain(config.start_join.iter());
+    let lent = entries.filter(|entry| is_lent && JoinSource::is_query(entry));
+    lent.map(str::to_owned).collect()
+}
+
 fn warn_of_unmet_needs(warnings: &Warnings, config: &Config) {
     let advice = "Add what is missing, rename or move a skipped file, or remove what has no effect. Then reload the agent (`systemctl reload quorate`); it warns if it needs a restart.";
     let lines = &config.without_effect;
@@ -245,6 +263,10 @@ fn reloaded(before: &Config, next: Config, has_new_keys: bool) -> Config {
     let mut config = Config {
         acl,
         enrolment,
+        retry_join: next.retry_join,
+        start_join: next.start_join,
+        raft_snapshot_threshold: next.raft_snapshot_threshold,
+        raft_trailing_logs: next.raft_trailing_logs,
         rates: next.rates,
         without_effect: next.without_effect,
         files: next.files,
@@ -265,10 +287,14 @@ fn reloaded(before: &Config, next: Config, has_new_keys: bool) -> Config {
         },
         http: HttpConfig {
             max_conns_per_client: next.http.max_conns_per_client,
+            allowed_hosts: next.http.allowed_hosts,
             ..before.http.clone()
         },
         ..before.clone()
     };
+    config.gossip_lan.allowed = next.gossip_lan.allowed;
+    config.telemetry.prefix_filter = next.telemetry.prefix_filter;
+    config.telemetry.filter_default = next.telemetry.filter_default;
     if config.secret.content.is_some() && next.secret.content.is_some() {
         config.secret.content = next.secret.content;
     }

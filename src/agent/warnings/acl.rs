@@ -12,6 +12,9 @@ use quorate_base::types::{Reason, Warning, WarningCode, join_with};
 
 use crate::components::Components;
 
+/// How many services an advice grants one by one.
+const SERVICES_NAMED_MAX: usize = 8;
+
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(components: Arc<Components>) {
@@ -71,6 +74,14 @@ async fn sync_denied(components: &Components) -> Result<Option<Warning>, NodeErr
         }
     }
     let denied = components.services.denied(&ungranted, |services| {
+        // A group takes only so many services, and nobody reads a line with hundreds.
+        if services.len() > SERVICES_NAMED_MAX {
+            let rule = r#"service_prefix "PREFIX" { policy = "write" }"#;
+            let grant = joiner?.grant_advice(r#"policies = ["NAME"]"#, "-policy=NAME")?;
+            return Some(format!(
+                "Create a policy NAME for these services, such as `{rule}`. {grant}"
+            ));
+        }
         let flags = join_with(services.iter().map(|name| format!("-service={name}")), " ");
         joiner?.grant_advice(&format!("services = {services:?}"), &flags)
     });
@@ -179,8 +190,13 @@ async fn dns(components: &Components) -> Result<Option<Warning>, NodeError> {
         }
     };
     if setting == TokenSetting::RemoteDns && tokens.now().dns == tokens.issued() {
+        let answered = if components.is_server() {
+            "this server's own token answers only loopback"
+        } else {
+            "this node's own token answers only private networks"
+        };
         return Ok(Some(Warning::new(
-            "a DNS lookup from another machine was refused, because this server's own token answers only loopback",
+            format!("a DNS lookup from another machine was refused, because {answered}"),
             "If that machine may look up all names, add its network to `dns_config.trusted_cidrs` and \
              reload. To limit what it sees, set `acl.tokens.dns` instead.",
         )));

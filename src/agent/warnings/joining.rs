@@ -17,8 +17,13 @@ const ADVICE: &str = "If that machine should join, check its `datacenter`, and t
     correct its `retry_join`. `quorate preflight` there tells more.";
 
 pub(super) fn strangers(components: &Components) -> Option<Warning> {
-    components.raft_view.borrow().leader?;
     let counts_for = WarningCode::MachinesCannotJoin.clear_after();
+    let refused = components.gossip.trust().refused(counts_for);
+    // A new server may be waiting for the very machines that it refuses.
+    let is_new_server = components.is_server() && components.membership.cluster().is_none();
+    if components.raft_view.borrow().leader.is_none() && !(is_new_server && refused.is_some()) {
+        return None;
+    }
     let mut causes = BTreeMap::new();
     // A wrong gossip key does not count, because other clusters look for their members at reused
     // addresses. Neither does a broken handshake, which any port scan causes.
@@ -28,7 +33,7 @@ pub(super) fn strangers(components: &Components) -> Option<Warning> {
         let cause = "it has no gossip key, and no `secure_join` block to get one";
         causes.insert(addr.ip().to_canonical(), cause.to_owned());
     }
-    if let Some(ip) = components.gossip.trust().refused(counts_for) {
+    if let Some(ip) = refused {
         let cause = "its address is not admitted: run `quorate join` with it here, or see `serf_lan_allowed_cidrs`";
         causes.insert(ip, cause.to_owned());
     }
@@ -90,8 +95,7 @@ pub(super) fn duplicates(components: &Components) -> Option<Warning> {
 const UNKNOWN: &str = "The exact cause is unknown, so try that entry with `quorate discover \
     -explain` on this machine, as the agent's user.";
 const AFTERWARDS: &str = "After the repair, a reload (`systemctl reload quorate`) looks it up again. \
-    Restart the agent if \
-    the entry or a plug-in's keys have changed.";
+    Restart the agent if a plug-in's keys have changed.";
 
 /// Behind a NAT, only the end of the join shows which of the listed addresses is this server's.
 pub(super) fn is_busy(components: &Components) -> bool {

@@ -318,15 +318,20 @@ impl Authorizer {
         Denial { holder, missing }
     }
 
-    /// Requires write access to every key that could exist under a prefix.
-    pub fn require_tree(&self, prefix: &str) -> Result<(), Denial> {
+    /// Decides one access to every key that could exist under a prefix.
+    pub fn allows_tree(&self, wanted: Level, prefix: &str) -> bool {
         let [_, prefixes] = self.rules(Resource::Key);
         let covers = match longest_prefix(prefixes, prefix) {
-            Some(found) => found.level == Level::Write,
+            Some(found) => found.level.includes(wanted),
             None => self.allows_by_default(Resource::Key),
         };
         let mut below = self.key_rules_below(prefix);
-        if covers && below.all(|it| it.level == Level::Write) {
+        covers && below.all(|rule| rule.level.includes(wanted))
+    }
+
+    /// Requires write access to every key that could exist under a prefix.
+    pub fn require_tree(&self, prefix: &str) -> Result<(), Denial> {
+        if self.allows_tree(Level::Write, prefix) {
             return Ok(());
         }
         Err(self.denial(Rule {
@@ -385,6 +390,11 @@ impl Authorizer {
         let by_default = |resource| self.allows(resource, Level::Write, "");
         self.rules.iter().any(|rule| rule.level == Level::Write)
             || Resource::ALL.into_iter().any(by_default)
+    }
+
+    pub fn has_any_right(&self) -> bool {
+        let mut resources = Resource::ALL.into_iter();
+        resources.any(|resource| self.require_any(resource).is_ok())
     }
 
     /// Requires that at least one name of a resource can be read.

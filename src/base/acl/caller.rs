@@ -188,7 +188,7 @@ pub enum TokenSetting {
     /// Like `ConfigFile`, for a definition that the node's enrolment grants.
     Granted,
     Dns,
-    /// Like `Dns`, for a machine that a server does not answer with its own token.
+    /// Like `Dns`, for a machine that the agent does not answer with its issued token.
     RemoteDns,
     Replication,
 }

@@ -104,6 +104,23 @@ pub struct AuthMethod {
     pub config: Secret,
 }
 
+impl AuthMethod {
+    /// Hides the token with which the servers call Kubernetes. It is the only credential in any `config`.
+    pub fn hide_credentials(&mut self) {
+        let mut config: serde_json::Map<_, _> =
+            serde_json::from_str(self.config.expose()).unwrap_or_default();
+        for (field, value) in &mut config {
+            if crate::types::is_same_field(field, "ServiceAccountJWT") {
+                *value = super::HIDDEN.into();
+            }
+        }
+        self.config = serde_json::Value::Object(config)
+            .to_string()
+            .as_str()
+            .into();
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingRule {
     pub auth_method: String,

@@ -2,7 +2,7 @@
 //!
 //! A template builds rules as data. So a name can hold any character, and never adds a rule.
 
-use super::Level::{Read, Write};
+use super::Level::{List, Read, Write};
 use super::Resource::{Acl, Agent, Key, Mesh, Node, Operator, Query, Service, Session};
 use super::{Level, Resource, Rule};
 
@@ -10,6 +10,8 @@ use super::{Level, Resource, Rule};
 pub const SERVICE: &str = "builtin/service";
 /// The template of a node identity.
 pub const NODE: &str = "builtin/node";
+/// The template behind the read-only link of `quorate ui`.
+pub const UI: &str = "builtin/ui";
 
 /// A templated policy.
 #[derive(Debug)]
@@ -88,7 +90,8 @@ pub const ALL: &[Template] = &[
         name: "builtin/nomad",
         number: 102,
         description: "Run a Nomad server or client whose jobs log in by themselves",
-        common: &[(Agent, Read), (Node, Write), (Service, Write)],
+        // After a restart, Nomad deregisters the services of ended jobs with its own token.
+        common: &[(Agent, Read), (Node, Read), (Service, Write)],
         named: &[],
         folder: None,
     },
@@ -133,6 +136,22 @@ pub const ALL: &[Template] = &[
             (Agent, Read),
             (Node, Read),
             (Service, Read),
+        ],
+        named: &[],
+        folder: None,
+    },
+    Template {
+        name: UI,
+        number: 108,
+        description: "Read what the web UI shows: health, catalog, keys, sessions and ACLs, but no credentials",
+        common: &[
+            (Operator, Read),
+            (Agent, Read),
+            (Node, Read),
+            (Service, Read),
+            (Key, List),
+            (Session, Read),
+            (Acl, Read),
         ],
         named: &[],
         folder: None,

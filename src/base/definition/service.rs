@@ -97,6 +97,8 @@ pub(super) fn read(
     // The module `services` reads the token itself. `Namespace` and `Partition` are
     // deliberately left unread, so that they are rejected as unknown fields.
     drop(from.take("Token"));
+    // Only Consul's service mesh reads this block.
+    drop(from.take("AI"));
     read_ports(from, &mut service)?;
     add_tagged_addresses(&mut service);
     Ok((service, wants_sidecar))

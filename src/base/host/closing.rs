@@ -11,8 +11,6 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::Stream;
 
-/// How long a peer may accept no bytes. The server port has the same limit.
-const STALL_MAX: Duration = Duration::from_secs(30);
 /// How often a blocked write is tried again. Linux reports a socket as writable only when a third
 /// of its buffer is free, so a slow reader would otherwise look like one that has stopped.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
@@ -23,18 +21,20 @@ const DRAIN_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 type Timer = Pin<Box<Sleep>>;
 
-/// A socket whose writes fail with `TimedOut` once the peer has accepted nothing for 30 s.
+/// A socket whose writes fail with `TimedOut` once the peer has accepted nothing for a while.
 #[derive(Debug)]
 pub struct WriteTimeout<S> {
     socket: S,
+    limit: Duration,
     /// While a write is blocked: since when, and the timer of the next attempt.
     blocked: Option<(Instant, Timer)>,
 }
 
 impl<S: AsFd> WriteTimeout<S> {
-    pub const fn new(socket: S) -> Self {
+    pub const fn new(socket: S, limit: Duration) -> Self {
         Self {
             socket,
+            limit,
             blocked: None,
         }
     }
@@ -49,7 +49,7 @@ impl<S: AsFd> WriteTimeout<S> {
         loop {
             ready!(timer.as_mut().poll(cx));
             match rustix::io::writev(&self.socket, parts) {
-                Err(rustix::io::Errno::AGAIN) if since.elapsed() >= STALL_MAX => {
+                Err(rustix::io::Errno::AGAIN) if since.elapsed() >= self.limit => {
                     return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
                 }
                 Err(rustix::io::Errno::AGAIN) => timer.as_mut().reset(Instant::now() + RETRY_EVERY),
@@ -127,7 +127,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn write_fails_only_after_reader_stops() {
         let (near, mut far) = UnixStream::pair().unwrap();
-        let (mut near, bytes) = (WriteTimeout::new(near), vec![0; 16 << 20]);
+        let (mut near, bytes) = (
+            WriteTimeout::new(near, Duration::from_secs(30)),
+            vec![0; 16 << 20],
+        );
         let begun = Instant::now();
         let reading = async {
             for _ in 0..5 {

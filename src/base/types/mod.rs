@@ -4,6 +4,9 @@
 
 /// The Consul version whose API and configuration Quorate implements. Consul's clients check this
 /// version.
+///
+/// It stays when Quorate follows a later Consul, because tools such as Ansible's role install Consul
+/// if the version differs from the one in their settings.
 pub const CONSUL_VERSION: &str = "1.21.4";
 
 /// How far a successor's indexes start above all that its backup or its disk shows. The lost cluster has
@@ -56,7 +59,7 @@ pub use list::{join_with, short_list};
 pub use loose::{Loose, LooseError, is_blank, is_same as is_same_field};
 pub use member::{Announcement, Member, MemberStatus, Role, ServerRole};
 pub use name::{Datacenter, NameError, NodeName};
-pub use quorate_providers::internal::{chain, root_cause, sources};
+pub use quorate_providers::internal::{chain, is_private, root_cause, sources};
 pub use reason::{Reason, ReasonError, Stage};
 pub use remedy::remedy;
 pub use secrets::{hide_secrets, holds_cluster_secret, is_secret};

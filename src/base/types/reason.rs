@@ -106,7 +106,7 @@ reasons! {
         "Nothing; start it again if that was not intended.";
     NoSources, Finding, "no-sources",
         "no join addresses are configured; waiting for others to join",
-        "Set `retry_join` and restart the agent, or run `quorate join ADDRESS`. If a file already \
+        "Set `retry_join` and reload the agent, or run `quorate join ADDRESS`. If a file already \
          sets `retry_join`, the agent did not read that file: it must be in `-config-dir`, and end \
          in .hcl, .json or .toml.";
     DiscoveryEmpty, Finding, "discovery-empty",
@@ -122,7 +122,7 @@ reasons! {
          `retry_join` searches for, or add their addresses to `retry_join`.";
     Misconfigured, Finding, "source-misconfigured",
         "a retry_join entry is invalid",
-        "Correct the named `retry_join` entry and restart the agent.";
+        "Correct the named `retry_join` entry and reload the agent.";
     Credentials, Finding, "credentials",
         "credentials are missing, rejected or lack a permission",
         "Run `quorate preflight` with the agent's settings to try its credentials and \
@@ -150,8 +150,9 @@ reasons! {
          fetches the key itself, so check that it reaches the servers' port 8300.";
     NotAllowed, Refused, "address-not-allowed",
         "this agent's address, or that of the others, is not admitted",
-        "If those agents belong to another cluster, correct `retry_join`. Otherwise run `quorate join` \
-         with this agent's address on one of their servers. If `serf_lan_allowed_cidrs` is set, it has \
+        "If those agents belong to another cluster, correct `retry_join`. Otherwise two agents at public \
+         addresses must each name the other: list the servers in `retry_join` on all agents and reload \
+         them, and run `quorate join` with a client's address on a server. If `serf_lan_allowed_cidrs` is set, it has \
          to list all of the cluster's networks, on every agent. Across the internet, use a secret file.";
     TlsMismatch, Refused, "tls-mismatch",
         "this agent and a server do not agree about TLS on the server port",
@@ -180,7 +181,7 @@ reasons! {
     WrongDatacenter, Refused, "wrong-datacenter",
         "an agent tries to join agents of another datacenter, and they refuse it",
         "If the refused agent belongs in their datacenter, correct its `datacenter` and restart \
-         it. Otherwise remove their addresses from its `retry_join` and restart it. To link two \
+         it. Otherwise remove their addresses from its `retry_join` and reload it. To link two \
          datacenters, use `retry_join_wan` on the servers.";
     WaitingForServers, Founding, "waiting-for-servers",
         "fewer servers were found than `bootstrap_expect` requires",

@@ -159,7 +159,7 @@ codes! {
     }
     "ACLs" {
         AclSyncDenied, "acl-sync-denied", While, "ACLs keep this node, a service or a check out of the catalog. Grant the named rule.";
-        AclDnsDenied, "acl-dns-denied", For(60), "ACLs refused a DNS lookup. Set `acl.tokens.dns`, grant `dns` in the client's enrolment, or set `dns_config.trusted_cidrs` on a server.";
+        AclDnsDenied, "acl-dns-denied", For(60), "ACLs refused a DNS lookup. Set `acl.tokens.dns`, grant `dns` in the client's enrolment, or add the caller's network to `dns_config.trusted_cidrs`.";
         AclTokenUnknown, "acl-token-unknown", While, "The servers do not know `acl.tokens.default`, or the token of a service or check. Replace it.";
         AclReplicationFailing, "acl-replication-failing", After(10), "The primary's ACLs cannot be copied. See `quorate acl replication status`.";
         AclReplicationHeld, "acl-replication-held", While, "The primary datacenter is a new cluster, whose ACLs would overwrite the copies here. Restore its backup, or save a snapshot here and run `quorate acl replication accept`.";

@@ -116,7 +116,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
         it.report.error(ConfigError::Conflict {
             text: "a server with acl.enabled must state acl.default_policy".to_owned(),
             from: "write \"deny\" to protect the cluster, or \
-                   \"allow\" to let callers without a token read and write everything"
+                   \"allow\" to let callers without a token read and write everything; the older \
+                   acl_datacenter also turns ACLs on"
                 .to_owned(),
         });
     }

@@ -75,7 +75,8 @@ settings! {
         flag("dns-port"), default("8600"), show(|c| shown(c.dns.port));
 
     /// IP addresses that the HTTP API listens on, and unix sockets such as unix:///run/consul.sock,
-    /// separated by spaces. Defaults to client_addr.
+    /// separated by spaces. Defaults to client_addr, or to its loopback part if HTTPS demands client
+    /// certificates.
     "addresses.http" => http_addrs = |it| it.template(parse_api),
         written_as_string, show(|c| json!(joined(&c.api_addrs(false)))), weaker_if_empty;
 
@@ -219,6 +220,13 @@ fn https_port(it: &mut Reader<'_>) -> Option<u16> {
 
 /// Reports two listeners with the same address.
 pub(super) fn check(it: &mut Reader<'_>) {
+    if it.config.keeps_http_on_loopback() {
+        it.report.warn(
+            "plain HTTP serves only loopback, because HTTPS demands client certificates; set \
+             addresses.http to serve other machines without them"
+                .to_owned(),
+        );
+    }
     let config = &it.config;
     let on = |addrs: &[IpAddr], port: Option<u16>| -> Vec<SocketAddr> {
         let listener = |addr: &IpAddr| Some(SocketAddr::new(*addr, port?));

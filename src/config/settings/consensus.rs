@@ -6,12 +6,12 @@ use super::reader::COUNT_MAX;
 settings! {
     /// Number of log entries between two snapshots; up to 8 times as many with a large state.
     "raft_snapshot_threshold" => raft_snapshot_threshold = |it| it.number::<u64>(1..=COUNT_MAX),
-        default("16384"), zero_is_default;
+        default("16384"), zero_is_default, reloaded;
 
     /// Log entries that are kept after a snapshot, so that a server that is slightly behind doesn't
     /// need the whole snapshot.
     "raft_trailing_logs" => raft_trailing_logs = |it| it.number::<u64>(1..=COUNT_MAX),
-        default("10240"), zero_is_default;
+        default("10240"), zero_is_default, reloaded;
 
     /// Scales raft's timeouts, 1 to 10: a smaller value replaces a dead leader sooner, a larger one
     /// tolerates slower machines and networks. Defaults to 1 with -dev.

@@ -45,6 +45,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("limits.rpc_handshake_timeout", Duration, Idle(OWN_RATES)),
     row("limits.rpc_client_timeout", Duration, Idle(OWN_RATES)),
     row("limits.rpc_max_conns_per_client", Integer, Idle(OWN_RATES)),
+    row("limits.rpc_max_header_bytes", Integer, Idle(OWN_RATES)),
     row("rpc.enable_streaming", Switch, Idle("blocking queries work without it")),
     row("use_streaming_backend", Switch, Idle("blocking queries work without it")),
     any("cache", Idle("the cache for ?cached has fixed limits")),
@@ -60,6 +61,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("http_config.max_header_bytes", Integer, Idle("the size of request headers has a fixed \
                                                        limit")),
     row("disable_http_unprintable_char_filter", Switch, Idle("keys may contain any character")),
+    row("disable_kv_key_validation", Switch, Idle("keys may contain any character")),
     row("ui_config.dir", Text, Missing("Quorate's own web page is shown instead of these files")).flag("ui-dir").was(&["ui_dir"]),
     row("ui_config.metrics_provider", Text, Missing("the web page has no graphs")),
     row("ui_config.metrics_provider_files", List, Idle("the web page has no graphs")),
@@ -72,6 +74,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("disable_anonymous_signature", Switch, Idle("agents never check for updates")),
     row("disable_remote_exec", Switch, Missing("there is no `exec`")).harmless(&["true"]),
     row("experiments", List, Idle("there are none")),
+    any("feature_gates", Idle("there are none")),
     row("cloud.auth_url", Text, Missing(NO_CLOUD)),
     row("cloud.client_id", Text, Missing(NO_CLOUD)),
     row("cloud.client_secret", Text, Missing(NO_CLOUD)).secret(),
@@ -80,6 +83,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("cloud.scada_address", Text, Missing(NO_CLOUD)),
     row("log_sublevels", Map, Missing("log_level applies to all subsystems")),
     // Metrics.
+    any("telemetry.certificate", Idle("the agent always warns of certificates that expire soon")),
     row("telemetry.disable_per_tenancy_usage_metrics", Switch, Idle(METRICS_AS_THEY_ARE)),
     row("telemetry.enable_host_metrics", Switch, Missing("host metrics are not collected")).harmless(&["false"]),
     row("telemetry.prometheus_retention_time", Duration, Idle(METRICS_AS_THEY_ARE)),

@@ -7,6 +7,7 @@ use super::setting::{Setting, any, row};
 const NO_MSP: &str = "there is no managed service";
 const IGNORED: &str = "Consul ignores it too";
 const STRONG_CIPHERS: &str = "all supported cipher suites are strong";
+const STRONG_CURVES: &str = "the key exchange always uses X25519, P-256 or P-384";
 const NO_CALLS: &str = "agents don't connect to each other over HTTPS";
 const NO_GRPC: &str = "there is no gRPC, so no Envoy proxy can be attached";
 
@@ -34,7 +35,15 @@ pub(super) const ROWS: &[Setting] = &[
     row("tls.https.verify_server_hostname", Switch, Idle(NO_CALLS)),
     row("tls.https.tls_cipher_suites", Text, Missing(STRONG_CIPHERS)),
     row("tls.https.use_auto_cert", Switch, Idle(NO_GRPC)),
+    row("tls.defaults.tls_ecdh_curves", Text, Missing(STRONG_CURVES)),
+    row(
+        "tls.internal_rpc.tls_ecdh_curves",
+        Text,
+        Missing(STRONG_CURVES),
+    ),
+    row("tls.https.tls_ecdh_curves", Text, Missing(STRONG_CURVES)),
     any("tls.grpc", Idle(NO_GRPC)),
+    row("limits.grpc_max_conns_per_client", Integer, Idle(NO_GRPC)),
     row("addresses.grpc", Text, Idle(NO_GRPC)),
     row("addresses.grpc_tls", Text, Idle(NO_GRPC)),
     row("ports.grpc", Integer, Missing(NO_GRPC))

@@ -31,12 +31,19 @@ pub(super) const ROWS: &[Setting] = &[
         Duration,
         Idle(NO_MESH),
     ),
+    row("connect.virtual_ip_cidr_v4", Text, Idle(NO_MESH)),
+    row("connect.virtual_ip_cidr_v6", Text, Idle(NO_MESH)),
     any(
         "config_entries",
         Missing("there are no config entries, as there is no service mesh"),
     ),
     row("default_intention_policy", Text, Idle(NO_MESH)),
     row("enable_central_service_config", Switch, Idle(NO_MESH)),
+    row(
+        "federation_state_anti_entropy_sync_interval",
+        Duration,
+        Idle(NO_MESH),
+    ),
     row("peering.enabled", Switch, Idle(NO_PEERING)),
     row(
         "peering.test_allow_peer_registrations",
@@ -66,5 +73,6 @@ pub(super) const ROWS: &[Setting] = &[
     row("ports.sidecar_min_port", Integer, Idle(NO_MESH)),
     row("primary_gateways", List, Missing(NO_MESH)).flag("primary-gateway"),
     row("primary_gateways_interval", Duration, Idle(NO_MESH)),
+    row("token_dirs", Text, Idle(NO_MESH)).flag("token-dirs"),
     any("xds", Idle(NO_MESH)),
 ];

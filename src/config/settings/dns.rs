@@ -23,8 +23,9 @@ settings! {
     /// other names are refused.
     "recursors" => dns.recursors = recursors, flag("recursor"), reloaded;
 
-    /// Networks besides loopback whose queries a server answers with the token from its secret file,
-    /// such as 10.0.0.0/8. Whoever is in them can look up all names.
+    /// Networks whose queries an agent answers with the token that the cluster has issued to it, such
+    /// as 10.0.0.0/8. Whoever is in them can look up all names. Loopback always counts, and on a
+    /// client so do private networks.
     "dns_config.trusted_cidrs" => dns.trusted = |reader| reader.list(parse_network),
         reloaded;
 

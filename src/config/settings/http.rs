@@ -1,10 +1,12 @@
 //! Settings of the HTTP API and the web page.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::field::Plain as _;
 use super::needs::{HTTPS_PORT, UNIX_SOCKET, WEB_PAGE};
-use super::reader::Reader;
+use super::reader::{Reader, duration};
 use crate::WRITE_BYTES_MAX;
 use crate::network::parse_network;
 
@@ -38,12 +40,30 @@ settings! {
         |reader| reader.list(parse_network),
         flag("allow-write-http-from"), weaker_if_empty;
 
-    /// Host names under which a browser may use an API that needs no token, through a proxy on this
-    /// machine. Other names are refused, because a web page can point its own name at 127.0.0.1.
-    "http_config.allowed_hosts" => http.allowed_hosts;
+    /// Host names under which a browser may use an API that needs no token. Other names are refused,
+    /// because a web page can point its own name at this agent.
+    "http_config.allowed_hosts" => http.allowed_hosts, reloaded;
 
     /// Answer requests with ?cached from the agent's cache.
     "http_config.use_cache" => http.use_cache, default("true");
+
+    /// Time limit for the head of a request, from its first byte. At least 1s.
+    "http_config.read_header_timeout" => http.read_header_timeout = |it| timeout(it, 1), default("10s");
+
+    /// Time limit for the body of a request, unless that is a snapshot. At least 1s.
+    "http_config.read_timeout" => http.read_timeout = |it| timeout(it, 1), default("30s");
+
+    /// How long a client may accept nothing of a response. The wait of a blocking query does not
+    /// count. At least 1s.
+    "http_config.write_timeout" => http.write_timeout = |it| timeout(it, 1), default("30s");
+
+    /// How long a connection may stay idle. Go's clients give one up after 90s, and should do so
+    /// first. At least 10s.
+    "http_config.idle_timeout" => http.idle_timeout = |it| timeout(it, 10), default("120s");
+
+    /// Maximum size of a request's body in bytes, except for values, transactions and snapshots.
+    "limits.http_max_request_body_size" => http.max_body_bytes = size, default("524288"),
+        zero_is_default;
 
     /// Maximum number of API connections from one address with one token. 0 means no limit.
     "limits.http_max_conns_per_client" => http.max_conns_per_client = |it| it.limit::<usize>(),
@@ -88,6 +108,13 @@ settings! {
 /// since the operator evidently wants a UI.
 fn has_page(it: &mut Reader<'_>) -> Option<bool> {
     Some(bool::read(it)? || it.merged.text("ui_config.dir").is_some())
+}
+
+fn timeout(it: &mut Reader<'_>, least_seconds: u64) -> Option<Duration> {
+    it.parse_required(|text| {
+        let limit = Some(duration(text)?).filter(|limit| limit.as_secs() >= least_seconds);
+        limit.ok_or_else(|| format!("is less than {least_seconds}s"))
+    })
 }
 
 fn content_path(text: &str) -> Result<String, &'static str> {

@@ -21,7 +21,7 @@ settings! {
     /// Agents to join, retrying until successful: addresses, DNS names, or cloud auto-join strings
     /// such as `provider=aws tag_key=role tag_value=prod-server`. Give each cluster its own tag.
     /// May be repeated.
-    "retry_join" => retry_join = sources, flag("retry-join");
+    "retry_join" => retry_join = sources, flag("retry-join"), reloaded;
 
     /// Maximum delay between join attempts for each retry_join entry. Early retries come sooner.
     "retry_interval" => retry_interval = retry_interval, flag("retry-interval"), default("30s");
@@ -33,7 +33,7 @@ settings! {
         needs(&[JOIN_ENTRY]);
 
     /// Alias for retry_join. May be repeated.
-    "start_join" => start_join = sources, flag("join");
+    "start_join" => start_join = sources, flag("join"), reloaded;
 
     /// Rejoin the previously known members at startup, even after this agent has left the cluster.
     "rejoin_after_leave" => rejoin_after_leave, flag("rejoin"), default("false");
@@ -62,7 +62,7 @@ settings! {
     /// The only networks whose agents may join, such as 10.0.0.0/8. By default, an agent without
     /// credentials admits private networks, the members, and the machines that it is told to join.
     "serf_lan_allowed_cidrs" => gossip_lan.allowed = |reader| reader.list(parse_network),
-        flag("serf-lan-allowed-cidrs"), weaker_if_empty;
+        flag("serf-lan-allowed-cidrs"), weaker_if_empty, reloaded;
 
     /// Neither read nor write the keyring in the data directory. A restart then undoes the changes
     /// made with `quorate keyring`.

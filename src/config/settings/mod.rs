@@ -5,7 +5,7 @@
 //! and compatibility.
 //!
 //! Settings that Consul also has keep its names, flags and defaults. The table lists every setting
-//! that Consul 1.21 accepts, and records how Quorate handles each.
+//! that Consul 2.1 accepts, and records how Quorate handles each.
 
 /// Declares `ROWS`, a part of the table. Each row has this form:
 ///

@@ -107,6 +107,11 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
             ));
         }
         let subject = format!("{key}: `{}`", name.unwrap_or_default());
+        if key == "services" && json.get("ai").is_some() {
+            it.report.warn(format!(
+                "{subject} has an `ai` block without effect: there is no service mesh"
+            ));
+        }
         let fields = Loose::new(json.clone()).map_err(DefinitionError::from);
         match fields.and_then(parse) {
             Err(why) => {

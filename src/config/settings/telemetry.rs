@@ -23,10 +23,10 @@ settings! {
     "telemetry.disable_hostname" => telemetry.disable_hostname, default("false");
 
     /// Metric name prefixes, each preceded by + to allow or - to block. The longest match wins.
-    "telemetry.prefix_filter" => telemetry.prefix_filter = filters;
+    "telemetry.prefix_filter" => telemetry.prefix_filter = filters, reloaded;
 
     /// Allow metrics that match no prefix_filter.
-    "telemetry.filter_default" => telemetry.filter_default, default("true");
+    "telemetry.filter_default" => telemetry.filter_default, default("true"), reloaded;
 }
 
 fn filters(it: &mut Reader<'_>) -> Option<Vec<String>> {

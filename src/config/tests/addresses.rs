@@ -132,6 +132,23 @@ fn gossip_and_api_bind_separately() {
 }
 
 #[test]
+fn plain_http_stays_on_loopback_if_https_demands_certificates() {
+    let plain = |verifies: bool, more: &str| {
+        let mut config = config(&[more]);
+        config.https_port = Some(8501);
+        config.tls.https.cert_file = Some("agent.pem".into());
+        config.tls.https.verify_incoming = Some(verifies);
+        let addrs = config.api_addrs(false);
+        addrs.iter().map(ToString::to_string).collect::<Vec<_>>()
+    };
+    assert_eq!(plain(true, "--client=0.0.0.0"), ["127.0.0.1"]);
+    assert_eq!(plain(true, "--client=10.0.0.9 127.0.0.2"), ["127.0.0.2"]);
+    assert_eq!(plain(false, "--client=0.0.0.0"), ["0.0.0.0"]);
+    let stated = "--hcl=addresses { http = \"10.0.0.9\" }";
+    assert_eq!(plain(true, stated), ["10.0.0.9"]);
+}
+
+#[test]
 fn listeners_follow_the_addresses_that_a_program_sets_after_loading() {
     let mut config = config(&["--client=0.0.0.0"]);
     config.bind_addr = [127, 0, 0, 2].into();

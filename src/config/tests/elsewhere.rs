@@ -110,7 +110,7 @@ fn secrets_of_unused_settings_are_hidden() {
 #[test]
 fn every_key_and_flag_of_consul_is_known() {
     let agent = command();
-    // The names that Consul 1.21.4 declares for files and for the agent's command line.
+    // The names that Consul 2.1.1 declares for files and for the agent's command line.
     let names = include_str!("examples/consul-names.txt").lines();
     let (flags, keys): (Vec<_>, Vec<_>) = names.partition(|name| name.starts_with('-'));
     for flag in flags {

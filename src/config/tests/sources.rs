@@ -77,7 +77,8 @@ fn empty_command_line_gives_defaults() {
         "ui_config": { "enabled": false, "content_path": "/ui/", "label": null },
         "http_config": {
             "response_headers": {}, "block_endpoints": [], "allow_write_http_from": [], "use_cache": true,
-            "allowed_hosts": []
+            "allowed_hosts": [], "read_header_timeout": "10s", "read_timeout": "30s", "write_timeout": "30s",
+            "idle_timeout": "2m"
         },
         "backup": {
             "url": null, "interval": "1h", "retain": 30, "key": null, "old_keys": [],
@@ -88,6 +89,7 @@ fn empty_command_line_gives_defaults() {
         "limits": {
             "rpc_rate": null, "rpc_max_burst": 1000,
             "request_limits": {"mode": "disabled", "read_rate": null, "write_rate": null},
+            "http_max_request_body_size": 524288,
             "http_max_conns_per_client": 200, "https_handshake_timeout": "5s", "kv_max_value_size": 524288, "txn_max_req_len": 524288
         },
         "default_query_time": "5m", "max_query_time": "10m", "discovery_max_stale": "0s", "enable_debug": false,

@@ -225,6 +225,12 @@ pub(crate) fn decode(kind: Kind, mut from: Loose) -> Result<(Object, Option<Dura
             bind_var: variable(&mut from, "BindVars")?,
         }),
     };
+    // Consul 2 can give tokens a name, which grants nothing. Its command always sends a format for those.
+    match kind {
+        Kind::Token => drop(from.take("Name")),
+        Kind::AuthMethod => drop(from.take("TokenNameFormat")),
+        Kind::Policy | Kind::Role | Kind::BindingRule => {}
+    }
     refuse_unknown(&from)?;
     Ok((Object::new(&id, &description, body), ttl))
 }

@@ -9,8 +9,10 @@ use std::net::IpAddr;
 
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, header};
+use quorate_api::Resolution;
 use quorate_config::HttpConfig;
 
+use crate::server::endpoint::Context;
 use crate::server::reply::Refusal;
 
 /// The header in which a browser states whether a request is cross-origin. Browsers send it only to
@@ -63,40 +65,50 @@ pub(crate) fn reject_cross_origin(
     ))
 }
 
-/// Rejects a browser on this machine that uses a foreign name for it. After DNS rebinding, a web page
+/// The foreign name under which a browser calls this agent, if any. After DNS rebinding, a web page
 /// counts as having the agent's origin, and could read and write. `own` is the node's name.
 ///
 /// Browsers name their user's language in every request. Names without a dot cannot be registered.
-pub(crate) fn reject_rebound(
-    headers: &HeaderMap,
-    own: &str,
-    config: &HttpConfig,
-) -> Result<(), Refusal> {
+pub(crate) fn foreign_name(headers: &HeaderMap, own: &str) -> Option<String> {
     let is_browser = headers.contains_key(header::ORIGIN)
         || headers
             .get(header::ACCEPT_LANGUAGE)
             .is_some_and(|language| language != "*");
-    let host = headers.get(header::HOST).filter(|_| is_browser);
-    let Some(host) = host.and_then(|host| Authority::try_from(host.as_bytes()).ok()) else {
-        return Ok(());
+    // A rebound name has no valid certificate. Unlike the proxy's header, the browser's cannot be forged.
+    let is_https = || {
+        headers.contains_key(SITE)
+            && headers
+                .get("x-forwarded-proto")
+                .is_some_and(|it| it == "https")
     };
+    let host = headers
+        .get(header::HOST)
+        .filter(|_| is_browser && !is_https())?;
+    let host = Authority::try_from(host.as_bytes()).ok()?;
     let name = host.host().trim_end_matches('.').to_ascii_lowercase();
     let is_safe = name
         .rsplit_once('.')
         .is_none_or(|(_, top)| matches!(top, "localhost" | "consul"))
         || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-        || name.eq_ignore_ascii_case(own)
-        || config
-            .allowed_hosts
-            .iter()
-            .any(|allowed| allowed.eq_ignore_ascii_case(&name));
-    if is_safe {
+        || name.eq_ignore_ascii_case(own);
+    (!is_safe).then_some(name)
+}
+
+/// Rejects a request under a [`foreign_name`] if any web page could have made it with the same rights.
+pub(crate) async fn reject_rebound(context: &Context, name: &str) -> Result<(), Refusal> {
+    let allowed = context.node.http().allowed_hosts;
+    if allowed.iter().any(|it| it.eq_ignore_ascii_case(name)) {
         return Ok(());
     }
-    Err(Refusal::forbidden(
-        "This API needs no token, so a browser may not use it under a foreign host name. Use \
-         127.0.0.1, or add the name of your proxy to http_config.allowed_hosts.",
-    ))
+    let rights = context.reader.authorizer(Resolution::Cached).await?;
+    let has_own_token = rights.is_enforced() && context.reader.sender().has_secret();
+    if has_own_token || !rights.has_any_right() {
+        return Ok(());
+    }
+    Err(Refusal::forbidden(format!(
+        "This API needs no token, so a browser may not use it under a foreign host name. Use the \
+         agent's IP address, or add {name} to http_config.allowed_hosts and reload the agent."
+    )))
 }
 
 /// Whether an `Origin` header (`http://name:port`) matches a `Host` header (`name:port`).
@@ -144,17 +156,13 @@ mod tests {
 
     #[test]
     fn browser_may_use_only_names_that_no_stranger_controls() {
-        let config = HttpConfig {
-            allowed_hosts: vec!["Proxy.example".to_owned()],
-            ..defaults().http
-        };
         let is_allowed = |host: &str, other: header::HeaderName| {
             let headers = [(header::HOST, host), (other, "x")];
             let headers = headers.map(|(name, value)| (name, value.parse().unwrap()));
-            reject_rebound(&HeaderMap::from_iter(headers), "n1.example", &config).is_ok()
+            foreign_name(&HeaderMap::from_iter(headers), "n1.example").is_none()
         };
         let safe = "localhost:8500 127.0.0.1 [::1]:8500 a.localhost consul.service.consul \
-                    N1.example proxy.example.:443";
+                    N1.example.:443";
         for host in safe.split(' ') {
             assert!(is_allowed(host, header::ORIGIN), "{host}");
         }

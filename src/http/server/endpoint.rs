@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use crate::audit::{Report, Reporter};
 use crate::server::administrator::Administrator;
 use crate::server::compression;
-use crate::server::csrf::{reject_cross_origin, reject_rebound};
+use crate::server::csrf::{foreign_name, reject_cross_origin, reject_rebound};
 use crate::server::endpoints::Endpoint;
 use crate::server::listener::Origin;
 use crate::server::path::{clean, route};
@@ -39,6 +39,10 @@ use crate::v1::event::EventHorizon;
 /// Tells a command that the administrator's socket has stood in for a token: with `all` rights, or
 /// with those for the own `node`.
 pub(crate) const SOCKET_RIGHTS: HeaderName = HeaderName::from_static("x-quorate-socket-rights");
+
+/// Tells a caller without a token whether ACLs may hide results from it without saying so. That is `false` if the
+/// agent's default token stands in, because a token learns of whatever is hidden.
+pub(crate) const MAY_HIDE: HeaderName = HeaderName::from_static("x-quorate-acls-may-hide-results");
 
 /// What a handler works with. Cheap to clone.
 #[derive(Clone)]
@@ -253,15 +257,20 @@ fn serve(
     }
     let mut spare = HeaderMap::new();
     let mut report = Report::default();
-    let mut granted = None;
+    let (mut granted, mut has_default_token) = (None, false);
     let replying = match check(endpoint, context, &request, origin) {
         Ok((context, params)) => {
             let sender = context.reader.sender();
             granted = sender
                 .is_administrator
                 .then(|| if sender.is_anonymous() { "node" } else { "all" });
+            has_default_token = sender.is_anonymous() && context.reader.caller().has_secret();
             let (head, body) = request.into_parts();
-            let mut request = ApiRequest::new(&head, body, rest, params);
+            let own = context.own.name.as_str();
+            let foreign =
+                foreign_name(&head.headers, own).filter(|_| origin.ip.is_some() && !origin.is_tls);
+            let config = &context.rules.config;
+            let mut request = ApiRequest::new(&head, body, rest, params, origin, config);
             // The response reuses the request's header map, and hyper recycles that for the next
             // request. This saves the largest allocation. A blocking query frees its map instead.
             if !request.params.has("index") {
@@ -272,7 +281,10 @@ fn serve(
             request.cleaned_rest = cleaned.filter(is_allowed).map(Box::from);
             report = context.reporter.begin(&context.reader, endpoint, &request);
             request.report = report.clone();
-            endpoint.call(context, request)
+            match foreign {
+                None => endpoint.call(context, request),
+                Some(name) => call_unless_rebound(endpoint, context, request, name).boxed(),
+            }
         }
         Err(refusal) => {
             if refusal.is_blocked() {
@@ -300,14 +312,34 @@ fn serve(
                     .headers_mut()
                     .insert(SOCKET_RIGHTS, HeaderValue::from_static(rights));
             }
+            if has_default_token {
+                let value = HeaderValue::from_static("false");
+                response.headers_mut().insert(MAY_HIDE, value);
+            }
             response
         })
         .boxed()
 }
 
+async fn call_unless_rebound(
+    endpoint: &'static Endpoint,
+    context: Context,
+    request: ApiRequest,
+    name: String,
+) -> Result<Reply, Refusal> {
+    if let Err(refusal) = reject_rebound(&context, &name).await {
+        if refusal.is_blocked() {
+            let failures = context.reader.failures();
+            failures.count_blocked(describe(endpoint, request.origin), &refusal);
+        }
+        return Err(refusal);
+    }
+    endpoint.call(context, request).await
+}
+
 /// Names a request in a warning. The rest of its path may hold a secret.
 fn describe(endpoint: &Endpoint, origin: Origin) -> String {
-    let caller = origin.0.map_or_default(|ip| format!(" from {ip}"));
+    let caller = origin.ip.map_or_default(|ip| format!(" from {ip}"));
     format!("one to {}{caller}", endpoint.path)
 }
 
@@ -342,14 +374,6 @@ fn check(
         context.rules.check_write(request.method(), origin)?;
     }
     reject_cross_origin(request.method(), request.headers(), &context.rules.config)?;
-    let denies = context.reader.access().default_policy() == Some(DefaultPolicy::Deny);
-    if !denies && origin.0.is_some_and(|ip| ip.to_canonical().is_loopback()) {
-        reject_rebound(
-            request.headers(),
-            context.own.name.as_str(),
-            &context.rules.config,
-        )?;
-    }
     let params = Params::new(request.uri(), &context.rules.config, endpoint.path);
     refuse_enterprise(&params, request.headers())?;
     for parameter in endpoint.refuses {
@@ -362,7 +386,7 @@ fn check(
         .non_empty("datacenter")
         .or_else(|| params.non_empty("dc"));
     let datacenter = datacenter.filter(|_| endpoint.obeys_datacenter);
-    let initiator = origin.0.map_or(Initiator::Unknown, Initiator::Client);
+    let initiator = origin.ip.map_or(Initiator::Unknown, Initiator::Client);
     let mut caller = caller_of(&params, request.headers()).initiated_by(initiator);
     if let Some(Administrator(user)) = administrator {
         caller.initiator = Initiator::User(user.clone());

@@ -234,6 +234,12 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
         Local(Resource::Mesh, Read),
         &mesh::nothing,
     ),
+    cluster(
+        "/v1/imported-services",
+        GET,
+        Local(Resource::Mesh, Read),
+        &mesh::nothing,
+    ),
     cluster("/v1/health/connect/", GET, HANDLER, &mesh::proxies),
     cluster("/v1/health/ingress/", GET, HANDLER, &mesh::proxies),
     cluster(

@@ -5,12 +5,12 @@
 //! `Content-Length`. After a body of any other kind, the rest of the connection is left alone.
 
 use std::collections::VecDeque;
-use std::io::{self, IoSlice};
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use percent_encoding::percent_encode_byte;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, ReadBuf};
 
 /// How much of a header line is looked at: `Content-Length: ` and any length that fits a `u64`.
 const LINE_MAX: usize = 40;
@@ -18,7 +18,7 @@ const LINE_MAX: usize = 40;
 /// A connection whose request lines are escaped.
 #[derive(Debug)]
 pub(super) struct Escaping<S> {
-    stream: S,
+    pub(super) stream: S,
     position: Position,
     /// The beginning of the current header line.
     line: Vec<u8>,
@@ -45,6 +45,14 @@ impl<S> Escaping<S> {
             line: Vec::new(),
             pending: VecDeque::new(),
         }
+    }
+
+    pub(super) fn is_between_requests(&self) -> bool {
+        self.position == Position::BetweenRequests
+    }
+
+    pub(super) const fn is_within_head(&self) -> bool {
+        matches!(self.position, Position::RequestLine | Position::Headers(_))
     }
 
     /// Advances over `input`, and returns the offsets of the bytes to escape.
@@ -143,36 +151,6 @@ impl<S: AsyncRead + Unpin> AsyncRead for Escaping<S> {
         let len = self.pending.len().min(buf.remaining());
         buf.put_slice(&self.pending.drain(..len).collect::<Vec<u8>>());
         Poll::Ready(Ok(()))
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Escaping<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 

@@ -30,9 +30,23 @@ enum Socket {
     Administrators(UnixListener),
 }
 
-/// The client's IP address; `None` for unix sockets and in-process requests.
+/// Where a request comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Origin(pub(crate) Option<IpAddr>);
+pub(crate) struct Origin {
+    /// `None` for unix sockets and in-process requests.
+    pub(crate) ip: Option<IpAddr>,
+    /// Whether the client runs on this machine, or has to show a certificate.
+    pub(crate) is_known: bool,
+    pub(crate) is_tls: bool,
+}
+
+impl Origin {
+    pub(crate) const LOCAL: Self = Self {
+        ip: None,
+        is_known: true,
+        is_tls: false,
+    };
+}
 
 /// An accepted connection.
 pub(crate) struct Connection {
@@ -73,26 +87,38 @@ impl Listener {
     }
 
     /// Accepts the next connection, and returns the client's address. Cancel safe.
-    pub(crate) async fn accept(&self) -> io::Result<(Connection, Origin)> {
-        let (stream, process, address): (Stream, _, _) = match &self.socket {
+    pub(crate) async fn accept(&self, write_timeout: Duration) -> io::Result<(Connection, Origin)> {
+        let mut origin = Origin {
+            is_tls: self.tls.is_some(),
+            ..Origin::LOCAL
+        };
+        let (stream, process): (Stream, _) = match &self.socket {
             Socket::Tcp(listener) => {
                 let (stream, from) = listener.accept().await?;
                 if let Err(error) = stream.set_nodelay(true) {
                     debug!(%error, "cannot set TCP_NODELAY on an http connection");
                 }
-                (Box::new(WriteTimeout::new(stream)), None, Some(from.ip()))
+                origin.ip = Some(from.ip());
+                // A connection to one of the machine's own addresses starts at that address.
+                origin.is_known = from.ip().to_canonical().is_loopback()
+                    || self.tls.as_ref().is_some_and(Tls::takes_tls_only)
+                    || stream.local_addr().is_ok_and(|to| to.ip() == from.ip());
+                (Box::new(WriteTimeout::new(stream, write_timeout)), None)
             }
             Socket::Unix(listener) => {
                 let (stream, _unnamed) = listener.accept().await?;
-                (Box::new(WriteTimeout::new(stream)), None, None)
+                (Box::new(WriteTimeout::new(stream, write_timeout)), None)
             }
             Socket::Administrators(listener) => {
                 let (stream, _unnamed) = listener.accept().await?;
                 let process = stream.peer_cred()?;
-                (Box::new(WriteTimeout::new(stream)), Some(process), None)
+                (
+                    Box::new(WriteTimeout::new(stream, write_timeout)),
+                    Some(process),
+                )
             }
         };
-        Ok((Connection { stream, process }, Origin(address)))
+        Ok((Connection { stream, process }, origin))
     }
 }
 

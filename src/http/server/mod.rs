@@ -10,6 +10,7 @@ mod administrator;
 mod clients;
 pub(super) mod compression;
 pub(super) mod csrf;
+mod ending;
 pub(super) mod endpoint;
 pub(super) mod endpoints;
 mod escape;
@@ -26,6 +27,7 @@ mod timer;
 use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -43,7 +45,7 @@ use quorate_base::tls::Tls;
 use quorate_base::types::Warning;
 use quorate_state::limits::Rule;
 use tokio::io::AsyncWriteExt as _;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -56,12 +58,6 @@ use timer::HeaderTimer;
 
 /// Maximum size of the request line and headers in bytes; enough for a long percent-encoded key.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
-
-/// How long to wait for a request's headers. This also limits how long a connection may stay idle.
-///
-/// Go and reqwest clients close idle connections after 90 s. The server waits longer, so that a
-/// client does not send a request on a connection that the server has just closed.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// How long in-flight requests may keep running at shutdown. This is long enough for a write to
 /// finish, but short enough that a service manager such as systemd does not kill the agent first.
@@ -159,7 +155,7 @@ impl Api {
                     propagate_panic(ended);
                     continue;
                 }
-                accepted = listener.accept() => accepted,
+                accepted = listener.accept(self.context.rules.config.write_timeout) => accepted,
             };
             let (connection, origin) = match accepted {
                 Ok(accepted) => accepted,
@@ -175,7 +171,7 @@ impl Api {
             if slot.as_ref().is_none_or(|slot| slot.is_spare)
                 && let Some(count) = over_limit.tell()
             {
-                let (addr, limit) = (origin.0.map(tracing::field::display), &self.slots.limit);
+                let (addr, limit) = (origin.ip.map(tracing::field::display), &self.slots.limit);
                 warn!(addr, count, %limit, "http connections rejected: limit reached");
             }
             let Some(slot) = slot else { continue };
@@ -220,7 +216,7 @@ impl Api {
     /// Counts a new connection for its address. Unix socket clients have none, and are exempt.
     fn count(&self, slot: Slot, origin: Origin) -> Accepted {
         let max = self.context.node.http().max_conns_per_client;
-        let address = origin.0.filter(|_| max > 0);
+        let address = origin.ip.filter(|_| max > 0);
         let client = address.map(|address| self.clients.open(address, max));
         let beyond = client.as_ref().filter(|it| !it.is_counted());
         let spare = beyond.map(|it| self.note_limit(it, origin));
@@ -233,7 +229,7 @@ impl Api {
     }
 
     fn note_limit(&self, client: &ClientSlot, origin: Origin) -> Exceeded {
-        let (addr, max) = (origin.0.map(tracing::field::display), client.max);
+        let (addr, max) = (origin.ip.map(tracing::field::display), client.max);
         debug!(addr, "http client is at its limit of connections");
         self.slots.refusals.send_replace(Some(Warning::new(
             format!("a client has reached its limit of {max} connections to the HTTP API"),
@@ -260,12 +256,14 @@ impl Api {
         administrator: Option<&Administrator>,
     ) -> bool {
         let (mut builder, origin, spare) = (Builder::new(), accepted.origin, accepted.spare);
+        let config = &self.context.rules.config;
         if spare.is_some() {
             builder
                 .keep_alive(false)
                 .header_read_timeout(SPARE_HEADER_TIMEOUT);
         } else {
-            builder.header_read_timeout(HEADER_TIMEOUT);
+            // hyper starts this timer as soon as it waits for the next request.
+            builder.header_read_timeout(config.idle_timeout.max(config.read_header_timeout));
         }
         builder
             .timer(HeaderTimer::new())
@@ -273,7 +271,10 @@ impl Api {
             .max_buf_size(HEAD_BYTES_MAX)
             // Capitalise header names as Go does, because scripts match them case-sensitively.
             .title_case_headers(true);
+        let (input_ended, may_wait) = (Notify::new(), AtomicBool::new(false));
         let service = service_fn(|request: Request<hyper::body::Incoming>| {
+            may_wait.store(ending::may_wait(request.uri()), Ordering::Relaxed);
+            let is_snapshot = request.uri().path() == "/v1/snapshot";
             let exceeded = self.exceeded(accepted, &request);
             let admitted = exceeded.map_or(Ok(None), |it| self.slots.admit(it, &request));
             let (answer, permit) = match admitted {
@@ -290,23 +291,33 @@ impl Api {
                     (Either::Right(self.context.answer(request, origin)), permit)
                 }
             };
-            let finish = move |response| {
+            let finish = move |response: Response<Body>| {
                 drop(permit);
-                announce_close(response, exceeded.is_some())
+                let is_cut_short = is_snapshot && !response.status().is_success();
+                announce_close(response, exceeded.is_some() || is_cut_short)
             };
             answer.map(finish).never_error()
         });
         let ended = {
-            let stream = TokioIo::new(escape::Escaping::new(&mut *stream));
-            let mut connection = pin!(builder.serve_connection(stream, service));
+            let stream = escape::Escaping::new(&mut *stream);
+            let stream = ending::Watched::new(stream, &input_ended, config.read_header_timeout);
+            let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
             // Each poll locks the token, so connections do not share one.
             let stopping = self.stopping.child_token();
-            tokio::select! {
-                ended = connection.as_mut() => ended,
-                () = stopping.cancelled() => {
-                    connection.as_mut().graceful_shutdown();
-                    connection.await
+            let mut is_closing = false;
+            loop {
+                tokio::select! {
+                    biased;
+                    ended = connection.as_mut() => break ended,
+                    () = input_ended.notified(), if !is_closing => {
+                        if may_wait.load(Ordering::Relaxed) {
+                            return false;
+                        }
+                    }
+                    () = stopping.cancelled(), if !is_closing => {}
                 }
+                is_closing = true;
+                connection.as_mut().graceful_shutdown();
             }
         };
         if spare == Some(Exceeded::PerClient) && ended.as_ref().is_err_and(hyper::Error::is_timeout)
@@ -319,13 +330,13 @@ impl Api {
 
     /// Handles an in-process request from another part of the agent.
     pub(super) async fn answer(&self, request: Request<Body>) -> Response<Body> {
-        self.context.answer(request, Origin(None)).await
+        self.context.answer(request, Origin::LOCAL).await
     }
 }
 
 /// Ends a connection that is beyond a limit, or on which a request body was left unread.
-fn announce_close(mut response: Response<Body>, is_beyond_limit: bool) -> Response<Body> {
-    if is_beyond_limit || response.status() == StatusCode::PAYLOAD_TOO_LARGE {
+fn announce_close(mut response: Response<Body>, has_to_end: bool) -> Response<Body> {
+    if has_to_end || response.status() == StatusCode::PAYLOAD_TOO_LARGE {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(header::CONNECTION, close);
     }
@@ -384,7 +395,7 @@ mod tests {
         let (listener, mut connections) = (Listener::from(listener), JoinSet::new());
         tokio::select! {
             () = api.accept(&listener, &mut connections) => {}
-            asked = tokio::time::timeout(HEADER_TIMEOUT / 2, asking) => asked.unwrap(),
+            asked = tokio::time::timeout(Duration::from_mins(1), asking) => asked.unwrap(),
         }
     }
 }

@@ -144,8 +144,7 @@ impl Refusal {
         Self::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!(
-                "Request body{len} too large, max size: {} bytes. See \
-                 https://developer.hashicorp.com/docs/agent/config/config-files#{}.",
+                "Request body{len} too large, max size: {} bytes. See the setting limits.{}.",
                 limit.max, limit.setting
             ),
         )

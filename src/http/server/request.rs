@@ -19,18 +19,13 @@ use serde_json::Value;
 
 use crate::Consistency;
 use crate::audit::Report;
+use crate::server::listener::Origin;
 use crate::server::reply::Refusal;
-
-/// Default maximum size of a KV value in bytes (`kv_max_value_size`).
-pub const VALUE_BYTES_MAX: usize = 512 * 1024;
 
 /// A blocking query's timeout is extended by a random amount, so that queries that start together
 /// do not all time out together. As in Consul, the extension is at most the timeout divided by this
 /// number.
 const JITTER_DIVISOR: u32 = 16;
-
-/// Timeout for receiving a request body. This is enough for 512 KiB at 17 KiB/s.
-const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The parameters of a URL's query string, in the order that the client sent them.
 #[derive(Debug, Clone)]
@@ -231,6 +226,10 @@ pub(crate) struct ApiRequest {
     pub(crate) accept: Option<Box<str>>,
     /// Whether the client accepts gzip.
     pub(crate) accepts_gzip: bool,
+    pub(crate) origin: Origin,
+    /// The limit for a body whose endpoint has none of its own.
+    pub(crate) body_limit: BodyLimit,
+    body_timeout: Duration,
     /// What the audit log will say about this request.
     pub(crate) report: Report,
     /// The request body. The mutex is never contended. It makes the request `Sync`, so that a handler
@@ -241,12 +240,25 @@ pub(crate) struct ApiRequest {
 impl ApiRequest {
     /// Wraps a request for a handler. `rest` is the decoded path after the endpoint's prefix, such
     /// as `a/b` for `/v1/kv/a/b`.
-    pub(crate) fn new(parts: &Parts, body: Body, rest: String, params: Params) -> Self {
+    pub(crate) fn new(
+        parts: &Parts,
+        body: Body,
+        rest: String,
+        params: Params,
+        origin: Origin,
+        config: &HttpConfig,
+    ) -> Self {
         let accept = parts.headers.get(header::ACCEPT);
         Self {
             method: parts.method.clone(),
             rest,
             cleaned_rest: None,
+            origin,
+            body_limit: BodyLimit {
+                max: config.max_body_bytes,
+                setting: "http_max_request_body_size",
+            },
+            body_timeout: config.read_timeout,
             report: Report::default(),
             params,
             random: rand::random(),
@@ -276,7 +288,7 @@ impl ApiRequest {
     /// # Errors
     /// Like [`Self::read_bytes`], and 400 if it is not JSON.
     pub(crate) async fn read_json(&self) -> Result<Value, Refusal> {
-        parse_json(&self.read_bytes(BodyLimit::DEFAULT).await?)
+        parse_json(&self.read_bytes(self.body_limit).await?)
     }
 
     /// Reads the body as a JSON object. [`Loose`] accepts the different spellings of field names
@@ -293,7 +305,7 @@ impl ApiRequest {
     ///
     /// # Errors
     /// Status 413 if the body exceeds the limit, 400 if it is truncated, and 408 if it does not
-    /// arrive within 30 seconds.
+    /// arrive within `http_config.read_timeout`.
     pub(crate) async fn read_bytes(&self, limit: BodyLimit) -> Result<Bytes, Refusal> {
         let body = self.take_body();
         if let Some(len) = body.size_hint().exact()
@@ -301,7 +313,7 @@ impl ApiRequest {
         {
             return Err(Refusal::too_large(Some(len), limit));
         }
-        tokio::time::timeout(BODY_TIMEOUT, collect(body, limit))
+        tokio::time::timeout(self.body_timeout, collect(body, limit))
             .await
             .unwrap_or_else(|_elapsed| Err(Refusal::slow()))
     }
@@ -313,18 +325,6 @@ impl ApiRequest {
 pub(crate) struct BodyLimit {
     pub(crate) max: usize,
     pub(crate) setting: &'static str,
-}
-
-impl BodyLimit {
-    /// The limit for endpoints whose body size is not configurable.
-    pub(crate) const DEFAULT: Self = Self::kv_value(VALUE_BYTES_MAX);
-
-    pub(crate) const fn kv_value(max: usize) -> Self {
-        Self {
-            max,
-            setting: "kv_max_value_size",
-        }
-    }
 }
 
 /// Parses JSON; an empty body is null.

@@ -47,7 +47,7 @@ impl Rules {
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses, so canonicalise
         // the address before matching.
         let is_within = |from| networks.iter().any(|network| network.contains(&from));
-        if origin.0.is_some_and(|from| is_within(from.to_canonical())) {
+        if origin.ip.is_some_and(|from| is_within(from.to_canonical())) {
             Ok(())
         } else {
             Err(Refusal::forbidden("Access is restricted"))

@@ -99,7 +99,7 @@ impl Slots {
             "Find the clients that hold the connections (`ss -tnp`). If the limit of open files is \
              the cause, raise it (systemd: LimitNOFILE) and restart the agent.",
         )));
-        let is_local = origin.0.is_none_or(|ip| ip.to_canonical().is_loopback());
+        let is_local = origin.ip.is_none_or(|ip| ip.to_canonical().is_loopback());
         if !is_local && self.spare.available_permits() <= self.local {
             return None;
         }
@@ -171,7 +171,11 @@ mod tests {
     fn half_of_the_spare_connections_are_kept_for_this_machine() {
         let slots = Slots::new(16, String::new());
         let take_all = |ip: [u8; 4]| -> Vec<Slot> {
-            std::iter::from_fn(|| slots.take(Origin(Some(ip.into())))).collect()
+            let origin = Origin {
+                ip: Some(ip.into()),
+                ..Origin::LOCAL
+            };
+            std::iter::from_fn(|| slots.take(origin)).collect()
         };
         let (remote, local) = (take_all([192, 0, 2, 1]), take_all([127, 0, 0, 1]));
         let spare = |taken: &[Slot]| taken.iter().filter(|slot| slot.is_spare).count();

@@ -7,7 +7,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::{get, send};
-use crate::VALUE_BYTES_MAX;
 use crate::testing::serve_fake;
 
 /// Reads until the server closes the connection.
@@ -20,12 +19,12 @@ async fn read_all(stream: &mut TcpStream) -> String {
 #[tokio::test]
 async fn value_size_limit_is_exact() {
     let served = serve_fake().await;
-    let longest = "x".repeat(VALUE_BYTES_MAX);
+    let longest = "x".repeat(512 * 1024);
     let seen = send(&served, "PUT /v1/kv/a", &longest).await;
     assert_eq!((seen.status, seen.body.as_str()), (200, "true"));
     let seen = send(&served, "PUT /v1/kv/a", &format!("{longest}x")).await;
-    let text = "Request body(524289 bytes) too large, max size: 524288 bytes. See \
-                https://developer.hashicorp.com/docs/agent/config/config-files#kv_max_value_size.";
+    let text = "Request body(524289 bytes) too large, max size: 524288 bytes. See the setting \
+                limits.kv_max_value_size.";
     assert_eq!((seen.status, seen.body.as_str()), (413, text));
     assert_eq!(served.node.calls().len(), 1);
 }
@@ -95,7 +94,35 @@ async fn incomplete_head_times_out() {
     stream.write_all(b"GET /v1/status/leader HT").await.unwrap();
     let begun = tokio::time::Instant::now();
     read_all(&mut stream).await;
-    assert!(begun.elapsed() >= Duration::from_secs(100));
+    assert!(begun.elapsed() >= Duration::from_secs(10));
+}
+
+#[tokio::test]
+async fn client_that_ends_its_input_gets_the_answer() {
+    let served = serve_fake().await;
+    let requests = [
+        "GET /v1/status/leader HTTP/1.1\r\nHost: a\r\n\r\n",
+        "PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx",
+    ];
+    for request in requests.repeat(10) {
+        let mut stream = TcpStream::connect(served.addr).await.unwrap();
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.shutdown().await.unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.starts_with("HTTP/1.1 200"), "{request}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn blocking_read_ends_with_the_input_of_its_client() {
+    let served = serve_fake().await;
+    let mut stream = TcpStream::connect(served.addr).await.unwrap();
+    let request = b"GET /v1/kv/a?wait=10m&index=10 HTTP/1.1\r\nHost: a\r\n\r\n";
+    stream.write_all(request).await.unwrap();
+    served.node.waits.notified().await;
+    stream.shutdown().await.unwrap();
+    assert_eq!(stream.read(&mut [0; 12]).await.unwrap(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -105,7 +132,7 @@ async fn idle_connection_is_closed() {
     for begin in ["", "P", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", answered] {
         let mut stream = TcpStream::connect(served.addr).await.unwrap();
         stream.write_all(begin.as_bytes()).await.unwrap();
-        tokio::time::sleep(Duration::from_secs(105)).await;
+        tokio::time::sleep(Duration::from_secs(125)).await;
         // A paused clock would not wait for the kernel to close the connection.
         tokio::time::resume();
         let mut rest = Vec::new();

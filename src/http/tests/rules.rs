@@ -73,6 +73,7 @@ async fn value_and_transaction_limits_are_configurable() {
     let served = serve_fake_with(HttpConfig {
         max_value_bytes: 10,
         max_txn_bytes: 100,
+        max_body_bytes: 20,
         ..defaults().http
     })
     .await;
@@ -84,7 +85,17 @@ async fn value_and_transaction_limits_are_configurable() {
     assert_eq!(seen.status, 413);
     assert!(seen.body.contains("max size: 10 bytes"), "{}", seen.body);
     let seen = send(&served, "PUT /v1/txn", &" ".repeat(101)).await;
-    assert!(seen.body.contains("#txn_max_req_len"), "{}", seen.body);
+    assert!(
+        seen.body.contains("limits.txn_max_req_len"),
+        "{}",
+        seen.body
+    );
+    let seen = send(&served, "PUT /v1/session/create", &" ".repeat(21)).await;
+    assert!(
+        seen.body.contains("http_max_request_body_size"),
+        "{}",
+        seen.body
+    );
     let long = r#"[{"KV":{"Verb":"set","Key":"a","Value":"MDEyMzQ1Njc4OWFi"}}]"#;
     let seen = send(&served, "PUT /v1/txn", long).await;
     assert_eq!(

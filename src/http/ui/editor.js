@@ -61,7 +61,7 @@ const viewer = (at, entry) => h("div", { key: "viewer" },
   entry.session && lock(entry.session),
   entry.bytes.length ? h("pre", { tabindex: "0", "aria-label": "Value" }, shownValue(entry)) : h("p", { class: "faint" }, "The value is empty."),
   entry.text === null && h("p", { key: "binary" }, "This value is not plain text, so it cannot be edited here. ",
-    entry.bytes.length > HEX_MOST && `Its first ${size(HEX_MOST)} are shown. `, command(`quorate kv put ${quoted(at.name)} @FILE`)),
+    entry.bytes.length > HEX_MOST && `Its first ${size(HEX_MOST)} are shown. `, command(`quorate kv put ${at.name.startsWith("/") ? "-literal " : ""}${quoted(at.name)} @FILE`)),
   h("div", { class: "actions" },
     entry.text !== null && !entry.session && h("button", { key: "edit", type: "button", class: "main", onclick: () => beginEdit(at, entry) }, "Edit"),
     h("button", { key: "file", type: "button", onclick: () => saveAsFile(at.name, entry.bytes) }, "Save as a file"),
@@ -184,7 +184,9 @@ pages.create = (at) => {
   at.edit ??= { text: "", name: at.prefix };
   const { edit } = at;
   isUnsaved = () => Boolean(at.edit) && (edit.text !== "" || edit.name !== at.prefix);
-  const isNameless = edit.name === "" || isStep(edit.name);
+  // The commands read `/app` as `app`, so they would not find such a key.
+  const hasSlash = edit.name.startsWith("/");
+  const isNameless = edit.name === "" || isStep(edit.name) || hasSlash;
   const create = () => {
     at.name = edit.name;
     save(at, null);
@@ -196,6 +198,7 @@ pages.create = (at) => {
       h("label", { class: "field" }, h("span", {}, "Name"),
         h("input", { type: "text", readonly: edit.isBusy, autocomplete: "off", spellcheck: "false",
           once: (node) => { node.value = edit.name; }, oninput: (event) => { edit.name = event.target.value; draw(); } }),
+        hasSlash && h("span", { key: "slash", class: "hint" }, "A new key cannot begin with a slash."),
         isStep(edit.name) && h("span", { key: "step", class: "hint" }, "Browsers take this name for a step in the path.")),
       valueField(edit, "Value"),
       failureLine(edit),

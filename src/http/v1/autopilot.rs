@@ -8,7 +8,7 @@ use crate::json::autopilot::{AutopilotConfigJson, AutopilotStateJson, HealthJson
 use crate::listing;
 use crate::server::endpoint::Context;
 use crate::server::reply::{HandlerResult, Refusal, Reply};
-use crate::server::request::{ApiRequest, BodyLimit};
+use crate::server::request::ApiRequest;
 
 /// Returns or changes the settings.
 pub(crate) async fn configuration(context: Context, request: ApiRequest) -> HandlerResult {
@@ -36,7 +36,7 @@ async fn change(context: Context, request: ApiRequest) -> HandlerResult {
         })?),
         None => None,
     };
-    let body = request.read_bytes(BodyLimit::DEFAULT).await?;
+    let body = request.read_bytes(request.body_limit).await?;
     let config = AutopilotConfigJson::from_body(&body)
         .map_err(|error| Refusal::bad(format!("Error parsing autopilot config: {error}")))?;
     let command = Command::SetAutopilot {

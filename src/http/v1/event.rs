@@ -18,7 +18,7 @@ use super::catalog::write;
 use crate::listing;
 use crate::server::endpoint::Context;
 use crate::server::reply::{HandlerResult, Refusal, Reply};
-use crate::server::request::{ApiRequest, BodyLimit};
+use crate::server::request::ApiRequest;
 
 /// Maximum size of an event's payload in bytes. The limit comes from Consul, which cannot gossip
 /// larger events.
@@ -122,7 +122,7 @@ pub(crate) async fn fire(context: Context, request: ApiRequest) -> HandlerResult
         pattern(&filter(name))
             .map_err(|error| Refusal::failed(format!("Invalid {name} filter: {error}")))?;
     }
-    event.payload = request.read_bytes(BodyLimit::DEFAULT).await?;
+    event.payload = request.read_bytes(request.body_limit).await?;
     if event.payload.len() > PAYLOAD_BYTES_MAX {
         let len = event.payload.len();
         return Err(Refusal::too_many(format!(

@@ -4,17 +4,18 @@
 //! including repeated slashes. A read that finds nothing under such a key tries the cleaned key.
 
 use axum::body::Body;
-use axum::http::Method;
+use axum::http::{HeaderValue, Method};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use quorate_api::keys::KvJson;
 use quorate_api::query::{self, Typed};
-use quorate_api::{Consistency, Options, ReadResult};
+use quorate_api::{Consistency, Options, ReadResult, Resolution};
+use quorate_base::acl::Level;
 use quorate_base::types::SessionId;
 use quorate_state::{Applied, Command};
 
 use crate::listing;
-use crate::server::endpoint::Context;
+use crate::server::endpoint::{Context, MAY_HIDE};
 use crate::server::reply::{HandlerResult, Refusal, Reply};
 use crate::server::request::{ApiRequest, BodyLimit, Params};
 
@@ -29,6 +30,8 @@ pub(crate) fn serve(context: Context, request: ApiRequest) -> BoxFuture<'static,
         delete(context, request).boxed()
     } else if request.params.has("keys") {
         keys(context, request).boxed()
+    } else if request.params.has("stream") && !context.reader.caller().has_secret() {
+        export_anonymously(context, request).boxed()
     } else if request.params.has("consistent") {
         // The holder of a lock or semaphore watches it with this read, and gives it up after a 429.
         async move { get(&context, &request).await.map_err(Refusal::retryable) }.boxed()
@@ -68,6 +71,18 @@ async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
         }
     };
     Ok(reply.with_freshness(&found.reading, options.consistency))
+}
+
+/// A caller without a token is never told that keys were hidden, because it could spell out their names that way.
+/// It learns instead whether its rules cover the whole prefix, which reveals nothing about the keys.
+async fn export_anonymously(context: Context, request: ApiRequest) -> HandlerResult {
+    let rights = context.reader.authorizer(Resolution::Confirmed).await?;
+    let prefixes = [Some(request.rest.as_str()), request.cleaned_rest.as_deref()];
+    let mut prefixes = prefixes.into_iter().flatten();
+    let is_covered = prefixes.all(|prefix| rights.allows_tree(Level::Read, prefix));
+    let may_hide = HeaderValue::from_static(if is_covered { "false" } else { "true" });
+    let reply = get(&context, &request).await?;
+    Ok(reply.with_header(MAY_HIDE, Some(may_hide)))
 }
 
 /// Passes on the keys under a prefix as a server writes them; `None` if an ordinary read will do.
@@ -177,7 +192,10 @@ async fn read_either<T: 'static>(
 
 /// Writes a key. This is no `async fn`, whose future would hold the request twice.
 fn put(context: Context, request: ApiRequest) -> impl Future<Output = HandlerResult> {
-    let limit = BodyLimit::kv_value(context.rules.config.max_value_bytes);
+    let limit = BodyLimit {
+        max: context.rules.config.max_value_bytes,
+        setting: "kv_max_value_size",
+    };
     async move {
         let key = request.require_rest("key name")?.to_owned();
         let cas = request.params.number("cas")?;

@@ -29,7 +29,7 @@ use super::reads::{Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::{Content, Snapshots};
 use super::stopping::StoppingServers;
-use super::sync_epochs::SyncEpochs;
+use super::sync_epochs::{Newcomers, SyncEpochs};
 use super::transfers::Transfers;
 use super::warnings::Reports;
 use super::writes::Writes;
@@ -69,6 +69,7 @@ pub struct Local {
     pub admitted_servers: Arc<super::admitted::AdmittedServers>,
     pub(super) reports: Arc<Reports>,
     pub(super) sync_epochs: Arc<SyncEpochs>,
+    pub newcomers: Arc<Newcomers>,
 }
 
 impl Local {
@@ -141,6 +142,7 @@ impl Local {
             admitted_servers: Arc::default(),
             reports: Arc::default(),
             sync_epochs: Arc::default(),
+            newcomers: Arc::default(),
             backups,
             audit_log: config
                 .audit
@@ -224,6 +226,12 @@ impl Local {
         barrier(&self.raft, Freshness::Lease).await?;
         let (term, members) = (self.raft.status().term, self.gossip.roster().len());
         let node = caller.origin.clone();
+        if let Some(name) = node
+            .as_ref()
+            .filter(|name| !self.raft.shared_state().has_node(name))
+        {
+            self.newcomers.note(name);
+        }
         Ok(self.sync_epochs.issue(node, term, members).await)
     }
 

@@ -10,10 +10,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use ecow::EcoString;
 use quorate_base::host::lock;
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::time::Instant;
 
 /// A node's name; `None` is this server's own agent.
 type Node = Option<EcoString>;
@@ -27,6 +29,36 @@ pub(super) struct Issued {
 
 /// Locked while a write that carries the epoch is handled.
 type Latest = Arc<tokio::sync::Mutex<Issued>>;
+
+/// How long a newcomer counts. By then the leader has its report.
+const NEW_FOR: Duration = Duration::from_secs(10);
+
+/// The agents that have just begun to sync, and that the catalog lacks. Such an agent has passed a
+/// server port, so the leader need not wait for its first report to register it.
+#[derive(Debug, Default)]
+pub struct Newcomers {
+    since: Mutex<BTreeMap<EcoString, Instant>>,
+    arrival: Notify,
+}
+
+impl Newcomers {
+    pub(super) fn note(&self, name: &EcoString) {
+        let mut since = lock(&self.since);
+        since.retain(|_, at| at.elapsed() < NEW_FOR);
+        since.insert(name.clone(), Instant::now());
+        self.arrival.notify_one();
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        let since = lock(&self.since);
+        since.get(name).is_some_and(|at| at.elapsed() < NEW_FOR)
+    }
+
+    /// Completes once there is another one.
+    pub async fn arrived(&self) {
+        self.arrival.notified().await;
+    }
+}
 
 /// The epochs that this server has issued.
 #[derive(Debug, Default)]

@@ -105,6 +105,11 @@ impl Local {
         true
     }
 
+    /// Whether an agent has reported to this leader. It has then been admitted at a server port.
+    pub fn has_reported(&self, node: NodeId) -> bool {
+        lock(&self.reports.by_node).contains_key(&node)
+    }
+
     /// When an agent has last told this leader that it can write to the catalog.
     pub fn writable_at(&self, node: NodeId) -> Option<Instant> {
         lock(&self.reports.writable_at).get(&node).copied()

@@ -245,9 +245,13 @@ impl<'a> View<'a> {
             Answer::Txn(applied) => self.filter_results(applied),
             Answer::Acl(AclObjects(all)) => {
                 for object in all {
-                    if let Body::Token(token) = &mut object.body {
-                        token.secret = HIDDEN.into();
-                        self.is_filtered.set(true);
+                    match &mut object.body {
+                        Body::Token(token) => {
+                            token.secret = HIDDEN.into();
+                            self.is_filtered.set(true);
+                        }
+                        Body::AuthMethod(method) => method.hide_credentials(),
+                        _ => {}
                     }
                 }
             }

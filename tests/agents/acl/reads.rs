@@ -170,6 +170,14 @@ async fn dns_uses_its_token_and_fails_with_an_unknown_one() {
             );
         }
     }
+    // A resolver goes on with its search list only after NXDOMAIN.
+    put(&server, "agent/token/dns", json!({"Token": token.secret})).await;
+    for name in ["wiki.service.consul.", "consul.service.consul."] {
+        let answer = eventually(name, || ask(server.addr(), name)).await;
+        assert_eq!(answer.metadata.response_code, ResponseCode::NXDomain);
+    }
+    put(&server, "agent/token/dns", json!({"Token": ""})).await;
+    ask(server.addr(), "ext.node.consul.").await;
     eventually("the agent names the missing rule", || async {
         let why = get(&server, ROOT, "agent/why").await.text;
         why.contains(r#"acl.tokens.dns needs the rule node \"ext\""#)

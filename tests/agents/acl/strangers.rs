@@ -77,6 +77,41 @@ async fn first_servers_are_joined_without_a_token() {
 }
 
 #[tokio::test]
+async fn web_page_under_a_rebound_name_gets_no_rights_that_need_no_token() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    put(&server, "kv/k", json!("v")).await;
+    let read = async |headers: &[(&str, &str)]| {
+        let mut request = server.http().get(server.url("/v1/kv/k"));
+        for (name, value) in [("host", "evil.example"), ("accept-language", "en")]
+            .iter()
+            .chain(headers)
+        {
+            request = request.header(*name, *value);
+        }
+        let response = request.send().await.unwrap();
+        (response.status().as_u16(), response.text().await.unwrap())
+    };
+    assert!(read(&[]).await.1.contains("Permission denied"));
+    let token = Token::create(&server, "key k read").await;
+    put(
+        &server,
+        "agent/token/default",
+        json!({"Token": token.secret}),
+    )
+    .await;
+    let (status, text) = read(&[]).await;
+    assert!(status == 403 && text.contains("allowed_hosts"), "{text}");
+    assert_eq!(read(&[("x-forwarded-proto", "https")]).await.0, 403);
+    assert_eq!(read(&[("x-consul-token", &token.secret)]).await.0, 200);
+    let through_https = [
+        ("x-forwarded-proto", "https"),
+        ("sec-fetch-site", "same-origin"),
+    ];
+    assert_eq!(read(&through_https).await.0, 200);
+}
+
+#[tokio::test]
 async fn only_a_server_bootstraps_acls() {
     let world = World::new();
     let denies = r#"-hcl=acl { enabled = true default_policy = "deny" }"#;

@@ -246,8 +246,12 @@ async fn missing_plugin_is_awaited_and_a_renamed_key_asks_for_a_restart() {
 
     install(&world, "rack", &rack(&world, "code")).await;
     rack_config(&world, "code");
-    assert_eq!(client.put("/v1/agent/reload", "").await.0, 500);
-    warns(&client, "restart-needed", true).await;
+    reload_until(&client, true).await;
+    let why = client.get("/v1/agent/why").await.1;
+    assert!(
+        why.contains("Restart the agent if a plug-in's keys"),
+        "{why}"
+    );
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ mod keyring;
 mod lock_signals;
 mod operator;
 mod refusals;
+mod reloading;
 mod remedies;
 mod removed;
 pub(crate) mod rounds;

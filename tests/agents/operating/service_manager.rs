@@ -167,11 +167,11 @@ async fn sighup_applies_settings_and_names_those_needing_restart() {
     settings(
         "DEBUG",
         "b",
-        "raft_trailing_logs = 99\nencrypt = \"MDEyMzQ1Njc4OWFiY2RlZg==\"\n",
+        "domain = \"other\"\nencrypt = \"MDEyMzQ1Njc4OWFiY2RlZg==\"\n",
     );
     server.signal("HUP").await;
     let line = server.logged("changed settings need a restart").await;
-    assert!(line.contains("encrypt, raft_trailing_logs"), "{line}");
+    assert!(line.contains("encrypt, domain"), "{line}");
     let line = server.logged("settings reloaded").await;
     assert!(line.contains("node_meta, log_level"), "{line}");
     rack("b").await;
@@ -181,7 +181,7 @@ async fn sighup_applies_settings_and_names_those_needing_restart() {
         own["DebugConfig"]["DNSPort"],
         own["DebugConfig"]["ports"]["dns"]
     );
-    assert_eq!(own["DebugConfig"]["raft_trailing_logs"], 10_240);
+    assert_eq!(own["DebugConfig"]["domain"], "consul.");
     assert_eq!(own["Meta"]["rack"], "b");
     server.get("/v1/no-such-path").await;
     // Reloading an invalid file logs every error and changes nothing.

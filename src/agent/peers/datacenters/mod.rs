@@ -81,6 +81,8 @@ pub(crate) struct Inputs {
     pub(crate) tls: Tls,
     pub(crate) dir: DataDir,
     pub(crate) host: Arc<dyn Host>,
+    /// The prefix length of this server's address; see [`Trust::new`].
+    pub(crate) prefix: Option<u8>,
 }
 
 /// What another server of this cluster has answered.
@@ -156,7 +158,7 @@ impl Datacenters {
             own,
             addr: ip.map_or(rpc_addr, |ip| SocketAddr::new(ip, rpc_addr.port())),
             is_closed,
-            trust: Trust::new(rpc_addr.ip(), config.wan.allowed.clone()),
+            trust: Trust::new(rpc_addr.ip(), inputs.prefix, config.wan.allowed.clone()),
             inputs,
             started: Instant::now(),
             usable: watch::Sender::new(table.usable()),

@@ -60,9 +60,16 @@ impl Command<'_> {
     /// Gives a successor that has not restored yet another backup.
     pub(super) async fn change_backup(&self, name: Name) -> Result<(), NodeError> {
         let opened = self.open_store().await.map_err(failed)?;
-        let Some(((bucket, _), own)) = opened.zip(self.components.membership.cluster()) else {
-            return Ok(());
+        let Some(((bucket, manifest), own)) = opened.zip(self.components.membership.cluster())
+        else {
+            return invalid("this server has no backup store in which to choose another backup");
         };
+        if manifest
+            .as_ref()
+            .is_none_or(|manifest| manifest.cluster != own)
+        {
+            return invalid("the backup store no longer belongs to this cluster; make a new plan");
+        }
         let choose = |manifest: &mut Manifest| {
             if let Some(backup) = manifest
                 .backup

@@ -149,6 +149,7 @@ impl Fake {
 fn backend(reader: Reader) -> Backend {
     Backend {
         remote_reader: None,
+        is_near: Arc::new(|_| true),
         reader,
         node: "server".to_owned(),
         now_ms: Arc::new(|| NOW_MS),

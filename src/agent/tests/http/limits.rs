@@ -45,6 +45,8 @@ const PROBES: &[Probe] = &[
 #[rustfmt::skip]
 const OTHERS: &[(&str, &str, &str)] = &[
     ("request line", HERE, "head_is_limited_in_bytes_and_in_headers"),
+    ("time for a request", "src/http/tests/bounds.rs", "incomplete_head_times_out"),
+    ("[groups]", "src/enrol/groups/edit.rs", "change_that_cannot_be_meant_is_refused"),
     ("output of an agent's check", HERE, "output_of_a_check_is_cut"),
     ("login", HERE, "login_is_limited_in_its_token_and_its_metadata"),
     ("uploaded snapshot", HERE, "snapshot_larger_than_the_disk_is_refused_before_its_upload"),

@@ -282,6 +282,7 @@ async fn lists_of_absent_features_are_empty_and_block() {
         "config/service-defaults",
         "connect/intentions",
         "exported-services",
+        "imported-services",
         "catalog/gateway-services/web",
     ] {
         assert_eq!(read(&served, path).await, json!([]));

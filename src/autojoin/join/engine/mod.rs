@@ -97,6 +97,18 @@ impl Engine {
         self
     }
 
+    /// Takes over what an engine with other sources has learnt about the agent. An agent that has
+    /// joined, or has a leader, thus never gives up because of its new sources.
+    #[must_use]
+    pub fn succeeding(mut self, earlier: &Self) -> Self {
+        (self.is_joined, self.was_joined) = (earlier.is_joined, earlier.was_joined);
+        if earlier.is_leader_known {
+            self.was_joined = true;
+            self.note_leader();
+        }
+        self
+    }
+
     /// Sets the number of live members, which would all learn what one of them finds.
     #[must_use]
     pub fn set_members(&mut self, members: usize) -> Actions {

@@ -34,7 +34,7 @@ pub(in crate::why) fn join_port(facts: &Facts) -> Option<Problem> {
         let (right, name) = (SocketAddr::new(addr.ip(), 8301), &facts.name);
         (
             format!("{addr} is not a gossip port; join at {right}"),
-            format!("Use port 8301 in `retry_join` of {name}, and restart it."),
+            format!("Use port 8301 in `retry_join` of {name}, and reload it."),
         )
     } else {
         (

@@ -243,6 +243,13 @@ async fn delete(kind: Kind, context: Context, request: ApiRequest) -> HandlerRes
 
 /// Creates the first management token.
 pub(crate) async fn bootstrap(context: Context, request: ApiRequest) -> HandlerResult {
+    // Whoever asks first gets the token, so the caller has to be the operator.
+    if !request.origin.is_known {
+        return Err(Refusal::forbidden(
+            "Permission denied: run `quorate acl bootstrap` on a server itself, or in its container. \
+             Another machine needs a client certificate that the API verifies",
+        ));
+    }
     let secret = request.read_object().await?.text("BootstrapSecret")?;
     let token = write(&context, Edit::Bootstrap(secret.as_str().into())).await?;
     let mut shown = encode(&token, false);

@@ -41,8 +41,6 @@ pub struct Stores {
     pub io: Io,
     /// The provider strings of `retry_join`.
     pub queries: Vec<Query>,
-    /// Its other entries.
-    pub addresses: Vec<String>,
     datacenter: String,
 }
 
@@ -57,17 +55,12 @@ impl Stores {
             config: backup.clone(),
             io: io.clone(),
             queries: queries.to_vec(),
-            addresses: Vec::new(),
             datacenter: config.datacenter.to_string(),
         })
     }
 
     pub fn keys(&self) -> Keys {
         keys(&self.config, &self.tls).unwrap_or_else(|| self.first_keys.clone())
-    }
-
-    pub fn with_addresses(self, addresses: Vec<String>) -> Self {
-        Self { addresses, ..self }
     }
 
     /// Fails unless this server can write and list at the first place right now.
