@@ -74,10 +74,9 @@ pub struct Prefix {
 impl Prefix {
     /// Keeps an operator from deleting `jobs/` in place of `/jobs/`.
     pub fn slash_note(&self) -> Option<&'static str> {
-        self.name.starts_with('/').then_some(
-            "`quorate kv` drops a leading slash, so give a prefix that has one with one more: \
-             //a/ for /a/.",
-        )
+        self.name
+            .starts_with('/')
+            .then_some("For a prefix that begins with a slash, `quorate kv` needs -literal.")
     }
 }
 

@@ -26,13 +26,25 @@ pub(super) const ABSENT: &[(&[&str], &str)] = &[
          shows the settings of an agent",
     ),
     (
-        &["peering", "services export", "services exported-services"],
+        &[
+            "peering",
+            "services export",
+            "services exported-services",
+            "services imported-services",
+        ],
         "there is no cluster peering; query the other cluster's DNS or API directly",
     ),
     (
-        &["license", "namespace", "partition", "operator area"],
+        &[
+            "license",
+            "namespace",
+            "partition",
+            "operator area",
+            "operator utilization",
+        ],
         "it is a Consul Enterprise feature",
     ),
+    (&["operator feature"], "there are no feature gates"),
     (
         &["snapshot agent"],
         "the leader takes the backups itself; set backup.url, or keep the block snapshot_agent",

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::connect::ReadOptions;
 use super::format::{Format, print_json};
-use super::kv::read_data;
 use super::table::columns;
+use super::values::read_data;
 use super::{Failure, World};
 
 /// Printed if a list is empty.

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, BufRead as _, Read};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use clap::builder::{StringValueParser, TypedValueParser as _};
 use quorate_base::acl::Secret;
@@ -16,6 +17,7 @@ use quorate_config::parse_switch;
 use quorate_http::{Access, Client};
 
 use super::Failure;
+use super::secrets::is_stream;
 
 /// Where an agent has its administrator's socket: under systemd, after `setup`, and in the image.
 const SOCKET_FOLDERS: [&str; 3] = ["/run/quorate", "/opt/consul", "/consul/data"];
@@ -57,7 +59,7 @@ pub(super) struct AgentOptions {
     #[arg(
         long,
         value_name = "PATH",
-        help = "File containing the token [env: QUORATE_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN_FILE]"
+        help = "File containing the token; - is the first line of standard input [env: QUORATE_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN_FILE]"
     )]
     token_file: Option<PathBuf>,
 
@@ -231,13 +233,17 @@ fn only_default(name: &str) -> Result<String, &'static str> {
 
 fn token_in(path: &Path) -> Result<Secret, String> {
     let fail = |error| format!("token file {}: {error}", path.display());
-    let mut bytes = Vec::new();
-    let file = File::open(path).map_err(fail)?;
-    let mut limited = file.take(TOKEN_BYTES_MAX + 1);
-    limited.read_to_end(&mut bytes).map_err(fail)?;
-    if limited.limit() == 0 {
+    let bytes = if is_stream(path) {
+        first_line_of_input()
+    } else {
+        let mut bytes = Vec::new();
+        let mut file = File::open(path).map_err(fail)?.take(TOKEN_BYTES_MAX + 1);
+        file.read_to_end(&mut bytes).map_err(fail)?;
+        bytes
+    };
+    if u64::try_from(bytes.len()).is_ok_and(|length| length > TOKEN_BYTES_MAX) {
         let why = format!("larger than {} KiB", TOKEN_BYTES_MAX / 1024);
-        return Err(fail(std::io::Error::other(why)));
+        return Err(fail(io::Error::other(why)));
     }
     let text = quorate_providers::internal::decode_text(&bytes);
     let text = text.map_err(|error| format!("token file {} {error}", path.display()))?;
@@ -247,6 +253,18 @@ fn token_in(path: &Path) -> Result<Secret, String> {
         quorate_http::Seen::note_empty_file();
     }
     Ok(token.into())
+}
+
+/// It is read once, because a command may create several clients. The further lines stay for the command's data.
+fn first_line_of_input() -> Vec<u8> {
+    static LINE: OnceLock<Vec<u8>> = OnceLock::new();
+    let read = || {
+        let mut line = Vec::new();
+        let mut input = io::stdin().lock().take(TOKEN_BYTES_MAX + 1);
+        // An input that cannot be read counts as an empty file.
+        input.read_until(b'\n', &mut line).map_or_default(|_| line)
+    };
+    LINE.get_or_init(read).clone()
 }
 
 /// Reads the environment variable `QUORATE_<name>`, falling back to `CONSUL_<name>`. An empty

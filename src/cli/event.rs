@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::connect::ServerOptions;
+use super::values::filled;
 use super::{Failure, World};
 
 /// Send an event to the agents of the cluster
@@ -19,15 +20,15 @@ pub(super) struct Event {
     name: Option<String>,
 
     /// Deliver only to nodes whose names match this regular expression
-    #[arg(long, value_name = "PATTERN")]
+    #[arg(long, value_name = "PATTERN", value_parser = filled)]
     node: Option<String>,
 
     /// Deliver only to nodes with services whose names match this regular expression
-    #[arg(long, value_name = "PATTERN")]
+    #[arg(long, value_name = "PATTERN", value_parser = filled)]
     service: Option<String>,
 
     /// With -service, also require a tag that matches this regular expression
-    #[arg(long, value_name = "PATTERN")]
+    #[arg(long, value_name = "PATTERN", value_parser = filled)]
     tag: Option<String>,
 
     #[command(flatten)]

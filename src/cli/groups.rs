@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
 use super::format::{Format, print_json};
-use super::lasting_token::read_token;
+use super::lasting_token::{read_token, token_from};
+use super::secrets::{SecretOutput, is_stream};
 use super::secure_join::{DIGEST_SHOWN, cell, grants, missing_policies, names};
 use super::{Failure, World, table};
 
@@ -29,8 +30,11 @@ pub(super) struct Admit {
     identity: Identity,
 
     /// Delete the group, and shut out its machines
-    #[arg(long, conflicts_with_all = ["Edit", "Identity"])]
+    #[arg(long, conflicts_with_all = ["Edit", "Identity", "out"])]
     delete: bool,
+
+    #[command(flatten)]
+    output: SecretOutput,
 
     #[command(flatten)]
     format: Format,
@@ -85,7 +89,7 @@ struct Edit {
     #[arg(long)]
     new_token: bool,
 
-    /// Add the lasting token in this file, as for a group that was newer than the last backup
+    /// Add the lasting token in this file, as for a group that was newer than the last backup; - is standard input
     #[arg(long, value_name = "FILE", conflicts_with = "new_token")]
     join_token_file: Option<PathBuf>,
 
@@ -163,11 +167,19 @@ pub(super) struct Groups {
 
 impl Admit {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        self.output.check()?;
         let client = self.agent.client(&world.env)?;
-        let group = self
-            .send(&client)
-            .await
-            .map_err(Failure::context("Error"))?;
+        let sent = self.send(&client, world).await;
+        let mut group = sent.map_err(Failure::context("Error"))?;
+        let token = group.get_mut("Token").filter(|token| token.is_string());
+        if let (Some(token), Some(destination)) = (token, self.output.destination()) {
+            self.output.divert(&cell(Some(token)), world)?;
+            *token = format!("<in {destination}>").into();
+        } else if self.output.destination().is_some() {
+            return Err(Failure::new(
+                "Error: the group is admitted, but its machines need no token; leave out -out",
+            ));
+        }
         if self.format.is_json() {
             return print_json(&group, world);
         }
@@ -182,6 +194,12 @@ impl Admit {
             "The group {name} is admitted. On each of its machines, run:"
         ));
         world.out.raw_line(format!("  {}", setup_line(&group)));
+        if let Some(token) = group.get("Token").and_then(Value::as_str) {
+            world
+                .out
+                .line("That asks for the group's token, or reads it from a pipe.");
+            world.out.line(format!("Token    {token}"));
+        }
         world
             .out
             .line(format!("Admits   {}", cell(group.get("Admits"))));
@@ -197,17 +215,17 @@ impl Admit {
         Ok(())
     }
 
-    async fn send(&self, client: &Client) -> Result<Value, Box<dyn Error>> {
+    async fn send(&self, client: &Client, world: &mut World) -> Result<Value, Box<dyn Error>> {
         let got = if self.delete {
             client.delete(GROUP, &self.group, &[]).await?
         } else {
-            let body = self.body()?.to_string();
+            let body = self.body(world)?.to_string();
             client.put(GROUP, &self.group, &[], body.into()).await?
         };
         Ok(got.json()?)
     }
 
-    fn body(&self) -> Result<Value, String> {
+    fn body(&self, world: &mut World) -> Result<Value, String> {
         let Self { edit, identity, .. } = self;
         let mut conditions = json!(identity).as_object().cloned().unwrap_or_default();
         conditions.insert("machines".to_owned(), json!(edit.machines));
@@ -215,7 +233,11 @@ impl Admit {
         conditions.insert("name_prefix".to_owned(), json!(edit.node_prefix));
         conditions.retain(|_, value| !value.is_null());
         let token = edit.join_token_file.as_deref().map(|path| {
-            let token = read_token(path).map_err(|why| format!("{} {why}", path.display()));
+            let token = if is_stream(path) {
+                token_from(&mut world.stdin).map_err(|why| format!("standard input {why}"))
+            } else {
+                read_token(path).map_err(|why| format!("{} {why}", path.display()))
+            };
             token.map(|token| token.reveal())
         });
         Ok(json!({
@@ -241,14 +263,11 @@ fn print_shut_out(group: &Value, world: &mut World) {
     }
 }
 
-/// The token goes through a pipe, because `ps` and the log of `sudo` show a command's flags.
+/// The line has no token, because the shell's history, `ps` and the log of `sudo` would show it.
 fn setup_line(group: &Value) -> String {
     let quoted = |text: &str| shlex::try_quote(text).unwrap_or_default().into_owned();
     let start = match group.get("Token").and_then(Value::as_str) {
-        Some(token) => format!(
-            "echo {} | sudo quorate setup -resolver -join-token-file=-",
-            quoted(token)
-        ),
+        Some(_) => "sudo quorate setup -resolver -join-token-file=-".to_owned(),
         None => "sudo quorate setup -resolver".to_owned(),
     };
     names(group, "Flags").fold(start, |line, flag| {

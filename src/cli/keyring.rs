@@ -1,12 +1,14 @@
 //! `keyring`: lists and rotates the gossip keys of all members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_base::acl::Secret;
-use quorate_http::{Client, ClientError, KeyringJson};
+use quorate_http::{Client, KeyringJson};
 use reqwest::Method;
 
 use super::connect::AgentOptions;
+use super::secrets::SecretOutput;
+use super::values::read_secret;
 use super::{Failure, Out, World};
 
 const PATH: &str = "/v1/operator/keyring";
@@ -18,9 +20,10 @@ const REMOVAL_NOTE: &str = "Note: if `encrypt` names the removed key, change it 
 /// List and rotate the gossip encryption keys
 ///
 /// To rotate: install a key from `quorate keygen`, use it, then remove the old one. A change is made
-/// only if it is possible on all live members, except enrolled clients, which catch up.
+/// only if it is possible on all live members, except enrolled clients, which catch up. Each KEY
+/// may be @FILE, or - for standard input, which keeps it out of the log of sudo.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  quorate keyring -list")]
+#[command(after_help = "Examples:\n  quorate keyring -list\n  quorate keyring -install=@new.key")]
 pub(super) struct Keyring {
     /// Install this key on all members
     #[arg(long, value_name = "KEY")]
@@ -56,6 +59,9 @@ pub(super) struct Keyring {
     relay_factor: i64,
 
     #[command(flatten)]
+    output: SecretOutput,
+
+    #[command(flatten)]
     agent: AgentOptions,
 }
 
@@ -69,26 +75,25 @@ impl Keyring {
         let mut changes = changes.into_iter().filter(|(key, ..)| key.is_some());
         self.check(changes.clone().count())?;
         let client = self.agent.client(&world.env)?;
-        let done = if let Some((Some(key), method, doing)) = changes.next() {
-            world
-                .out
-                .line(format!("==> {doing} gossip encryption key..."));
-            let body = serde_json::json!({ "Key": key.expose() }).to_string();
-            let got = client.request(method, PATH, "", &[], body.into()).await;
-            got.and_then(|it| it.json_or_null()).map(|json| {
-                let messages = json.get("Messages").cloned().map(serde_json::from_value);
-                print_messages(
-                    messages.and_then(Result::ok).unwrap_or_default(),
-                    &mut world.out,
-                );
-            })
-        } else {
-            self.print(&client, &mut world.out).await
+        let Some((Some(key), method, doing)) = changes.next() else {
+            return self.print(&client, world).await;
         };
-        if done.is_ok() && self.remove.is_some() {
+        let body = serde_json::json!({ "Key": read_secret(key.expose(), world)? }).to_string();
+        world
+            .out
+            .line(format!("==> {doing} gossip encryption key..."));
+        let got = client.request(method, PATH, "", &[], body.into()).await;
+        let answer = got.and_then(|got| got.json_or_null());
+        let answer = answer.map_err(Failure::context("error"))?;
+        let messages = answer.get("Messages").cloned().map(serde_json::from_value);
+        print_messages(
+            messages.and_then(Result::ok).unwrap_or_default(),
+            &mut world.out,
+        );
+        if self.remove.is_some() {
             world.out.problem(REMOVAL_NOTE);
         }
-        done.map_err(Failure::context("error"))
+        Ok(())
     }
 
     fn check(&self, changes: usize) -> Result<(), Failure> {
@@ -110,21 +115,35 @@ impl Keyring {
         Err(Failure::new(text))
     }
 
-    async fn print(&self, client: &Client, out: &mut Out) -> Result<(), ClientError> {
-        let which = if self.list { "" } else { "primary " };
-        out.line(format!("==> Gathering installed {which}encryption keys..."));
+    async fn print(&self, client: &Client, world: &mut World) -> Result<(), Failure> {
+        let is_printed = self.output.destination().is_none();
+        if is_printed {
+            let which = if self.list { "" } else { "primary " };
+            let line = format!("==> Gathering installed {which}encryption keys...");
+            world.out.line(line);
+        }
         let local = self.local_only.then_some(("local-only", "true"));
-        let pools: Vec<KeyringJson> = client.get_json(PATH, local.as_slice()).await?;
+        let pools = client.get_json(PATH, local.as_slice()).await;
+        let pools: Vec<KeyringJson> = pools.map_err(Failure::context("error"))?;
+        let keys_of = |pool: &KeyringJson| {
+            if self.list {
+                pool.keys.clone()
+            } else {
+                pool.primary_keys.clone()
+            }
+        };
+        if !is_printed {
+            let keys = pools.iter().flat_map(|pool| keys_of(pool).into_keys());
+            let keys = Vec::from_iter(keys.collect::<BTreeSet<_>>());
+            return self.output.print(&keys.join("\n"), world);
+        }
+        let out = &mut world.out;
         for pool in pools {
+            let keys = keys_of(&pool);
             let lan = format!("{} (LAN):", pool.datacenter);
             out.line("");
             out.line(if pool.wan { "WAN:" } else { &lan });
             print_messages(pool.messages, out);
-            let keys = if self.list {
-                pool.keys
-            } else {
-                pool.primary_keys
-            };
             for (key, count) in keys {
                 out.line(format!("  {key} [{count}/{}]", pool.num_nodes));
             }

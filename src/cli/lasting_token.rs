@@ -144,6 +144,11 @@ pub(super) fn token_from(source: impl Read) -> Result<JoinTokenText, String> {
         .take(BYTES_MAX)
         .read_to_end(&mut bytes)
         .map_err(|error| format!("cannot be read: {error}"))?;
+    if bytes.trim_ascii().is_empty() {
+        return Err(
+            "is empty; `quorate secure-join admit GROUP` on a server prints the token".to_owned(),
+        );
+    }
     decode_text(&bytes)
         .unwrap_or_default()
         .parse()

@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use quorate_api::login::{Credentials, Signer};
 use quorate_base::acl::Secret;
-use quorate_enrol::proof::{aws_credentials, read_token};
+use quorate_enrol::proof::aws_credentials;
 use quorate_providers::Io;
 use quorate_providers::internal::{AwsSource, aws_region, detect_cloud};
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
 
 use super::connect::ServerOptions;
+use super::values::{as_source, read_secret};
 use super::{Failure, World};
 
 /// Exchange a JWT or a cloud identity for an ACL token
@@ -31,9 +32,9 @@ pub(super) struct Login {
     #[arg(long = "type", value_name = "TYPE")]
     _kind: Option<String>,
 
-    /// File with the bearer token, such as a JWT
+    /// File with the bearer token, such as a JWT; - is standard input
     #[arg(long, value_name = "PATH")]
-    bearer_token_file: Option<PathBuf>,
+    bearer_token_file: Option<String>,
 
     /// File to write the token's secret to
     #[arg(long, value_name = "PATH")]
@@ -66,6 +67,10 @@ struct Aws {
     #[arg(long = "aws-sts-endpoint", value_name = "URL")]
     sts_endpoint: Option<Url>,
 
+    /// URL of IAM, for -aws-include-entity
+    #[arg(long = "aws-iam-endpoint", value_name = "URL")]
+    iam_endpoint: Option<Url>,
+
     /// Region of STS; by default from the environment or the instance
     #[arg(long = "aws-region", value_name = "REGION")]
     region: Option<String>,
@@ -78,11 +83,11 @@ struct Aws {
     #[arg(long = "aws-access-key-id", value_name = "ID")]
     key_id: Option<String>,
 
-    /// Secret of the access key
+    /// Secret of the access key, @FILE, or - for standard input
     #[arg(long = "aws-secret-access-key", value_name = "KEY")]
     key: Option<Secret>,
 
-    /// Session token of the access key
+    /// Session token of the access key, @FILE, or - for standard input
     #[arg(long = "aws-session-token", value_name = "TOKEN")]
     session_token: Option<Secret>,
 }
@@ -91,12 +96,16 @@ struct Aws {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate logout -token-file=token")]
 pub(super) struct Logout {
+    /// Has no effect, because there is no OIDC login
+    #[arg(long = "open-browser")]
+    _opens_browser: bool,
+
     #[command(flatten)]
     server: ServerOptions,
 }
 
 impl Login {
-    pub(super) async fn run(self, world: &World) -> Result<(), Failure> {
+    pub(super) async fn run(mut self, world: &mut World) -> Result<(), Failure> {
         let missing = |flag| Failure::new(format!("Missing required '{flag}' flag"));
         let method = self.method.as_ref().ok_or_else(|| missing("-method"))?;
         let sink = self.token_sink_file.as_ref();
@@ -108,15 +117,15 @@ impl Login {
                 let text = "Cannot use '-bearer-token-file' flag with '-aws-auto-bearer-token'";
                 return Err(Failure::new(text));
             }
-            (Some(path), false) => read_token(path).await.map_err(Failure::new)?,
+            (Some(path), false) => read_secret(&as_source(path), world)?,
             (None, true) => {
+                for given in self.aws.key.iter_mut().chain(&mut self.aws.session_token) {
+                    *given = read_secret(given.expose(), world)?.as_str().into();
+                }
                 let bearer = Box::pin(self.aws.bearer()).await;
                 bearer.map_err(Failure::context("Error with aws-iam auth method"))?
             }
         };
-        if bearer.is_empty() {
-            return Err(Failure::new("No bearer token found in the file"));
-        }
         let meta = self.meta.iter().map(|pair| pair.split_once('='));
         let meta = meta.collect::<Option<BTreeMap<_, _>>>();
         let meta = meta.ok_or_else(|| Failure::misuse("-meta takes KEY=VALUE"))?;
@@ -195,7 +204,7 @@ impl Aws {
             now_ms: quorate_base::host::Host::now_ms(&quorate_base::host::Real),
         };
         let bearer = if self.includes_entity {
-            signer.bearer_with_entity().await
+            signer.bearer_with_entity(self.iam_endpoint.as_ref()).await
         } else {
             signer.bearer(None)
         };

@@ -47,6 +47,7 @@ mod rotation;
 mod rtt;
 mod screen;
 mod secret_file;
+mod secrets;
 mod secure_join;
 mod services;
 mod setup;
@@ -58,6 +59,7 @@ mod tests;
 mod tls;
 mod ui;
 mod validate;
+mod values;
 mod version;
 mod watch;
 mod why;
@@ -342,7 +344,7 @@ impl Command {
             Self::ForceLeave(force_leave) => force_leave.run(world).await,
             Self::Kv(kv) => kv.run(world).await,
             Self::Operator(operator) => operator.run(world).await,
-            Self::Keygen(keygen::Keygen {}) => keygen::run(world),
+            Self::Keygen(keygen) => keygen.run(world),
             Self::Keyring(keyring) => keyring.run(world).await,
             Self::Login(login) => login.run(world).await,
             Self::Logout(logout) => logout.run(world).await,

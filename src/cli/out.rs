@@ -8,6 +8,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::tcgetwinsize;
 
 /// Standard output and standard error, or replacements in tests.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Out {
     stdout: Box<dyn Write + Send>,
     stderr: Box<dyn Write + Send>,
@@ -17,6 +18,8 @@ pub struct Out {
     /// Whether standard output is a terminal.
     is_terminal: bool,
     is_stderr_terminal: bool,
+    /// See [`Self::print_rest_on_stderr`].
+    is_stdout_finished: bool,
     last_note: String,
 }
 
@@ -30,6 +33,7 @@ impl Out {
             is_abandoned: || false,
             is_terminal: false,
             is_stderr_terminal: false,
+            is_stdout_finished: false,
             last_note: String::new(),
         }
     }
@@ -108,8 +112,18 @@ impl Out {
 
     /// Prints bytes on standard output unchanged, including any terminal control characters.
     pub fn raw(&mut self, bytes: impl AsRef<[u8]>) {
-        let written = self.stdout.write_all(bytes.as_ref());
-        self.is_broken |= written.is_err();
+        let stream = if self.is_stdout_finished {
+            &mut self.stderr
+        } else {
+            &mut self.stdout
+        };
+        self.is_broken |= stream.write_all(bytes.as_ref()).is_err();
+    }
+
+    /// Sends all further lines to standard error, so that a pipe gets only what was printed so far.
+    pub(super) fn print_rest_on_stderr(&mut self) {
+        self.flush();
+        self.is_stdout_finished = true;
     }
 
     /// Prints a line on standard error, replacing control characters as [`Out::line`] does. Write

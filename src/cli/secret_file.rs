@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use quorate_base::host::{create_file, replace_file};
 use quorate_base::tls::ClusterSecret;
 
+use super::secrets::{SecretOutput, is_stream};
 use super::{Failure, World};
 
 const AFTER_ROTATE: &str = "Wrote new credentials. Keep a copy of this file, because new backups need it, \
@@ -24,11 +25,15 @@ pub(super) enum SecretFile {
     #[command(after_help = "Example:\n  quorate secure-join init cluster.secret")]
     Init(Place),
     /// Print a part of the secret file, such as the management token
-    #[command(after_help = "Example:\n  quorate secure-join show management-token cluster.secret")]
+    #[command(
+        after_help = "Example:\n  quorate secure-join show -out=root.token management-token cluster.secret"
+    )]
     Show {
         /// What to print
         #[arg(value_name = "PART")]
         part: Part,
+        #[command(flatten)]
+        output: SecretOutput,
         #[command(flatten)]
         place: Place,
     },
@@ -81,7 +86,11 @@ impl SecretFile {
                 let secret = ClusterSecret::new().map_err(Failure::context("Error"))?;
                 place.write(&secret, false, world)
             }
-            Self::Show { part, place } => {
+            Self::Show {
+                part,
+                output,
+                place,
+            } => {
                 let secret = place.read(world)?;
                 let text = match part {
                     Part::ManagementToken => secret.active.management_token.expose().to_owned(),
@@ -89,8 +98,7 @@ impl SecretFile {
                     Part::Ca => secret.cas_pem(),
                     Part::GossipKey => secret.active.gossip_key.expose().to_owned(),
                 };
-                world.out.lines(text.lines().map(str::to_owned).collect());
-                Ok(())
+                output.print(text.trim_end(), world)
             }
             Self::Rotate { stolen, place } => {
                 let mut secret = place.read(world)?;
@@ -108,7 +116,7 @@ impl SecretFile {
 
 impl Place {
     fn is_stream(&self) -> bool {
-        self.file == Path::new("-")
+        is_stream(&self.file)
     }
 
     pub(super) fn read(&self, world: &mut World) -> Result<ClusterSecret, Failure> {

@@ -14,6 +14,7 @@ use super::groups::{Admit, Groups};
 use super::lasting_token::LastingToken;
 use super::revoke::Revoke;
 use super::secret_file::SecretFile;
+use super::secrets::SecretOutput;
 use super::{Failure, Out, World, rotation, table};
 
 /// How many characters of a token's digest a table shows: `sha256:` and eight digits.
@@ -42,6 +43,9 @@ pub(super) enum SecureJoin {
         after_help = "Example:\n  quorate secure-join lasting-token -group=web -network=10.0.0.0/24 -dns cluster.secret"
     )]
     LastingToken(LastingToken),
+    /// Create, list and delete join tokens
+    #[command(subcommand, arg_required_else_help = true)]
+    Token(Token),
     #[command(flatten)]
     Cluster(Cluster),
 }
@@ -49,9 +53,6 @@ pub(super) enum SecureJoin {
 /// The commands that an agent carries out.
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Cluster {
-    /// Create, list and delete join tokens
-    #[command(subcommand, arg_required_else_help = true)]
-    Token(Token),
     /// List the enrolled nodes
     #[command(after_help = "Example:\n  quorate secure-join list -detailed")]
     List(List),
@@ -81,8 +82,10 @@ pub(super) enum Cluster {
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Token {
-    /// Print a token with which a new client joins: `agent -join-token=TOKEN`
-    #[command(after_help = "Example:\n  quorate secure-join token create -service=web -ttl=1h")]
+    /// Create a token with which a new client joins; give it to `setup` with -join-token-file
+    #[command(
+        after_help = "Example:\n  quorate secure-join token create -service=web -ttl=1h -out=join.token"
+    )]
     Create(Create),
     /// List the join tokens that can still be used
     #[command(after_help = "Example:\n  quorate secure-join token list")]
@@ -152,6 +155,9 @@ pub(super) struct Create {
     grants: Grants,
 
     #[command(flatten)]
+    output: SecretOutput,
+
+    #[command(flatten)]
     agent: AgentOptions,
 }
 
@@ -177,8 +183,31 @@ impl SecureJoin {
             Self::Admit(command) => command.run(world).await,
             Self::Groups(command) => command.run(world).await,
             Self::LastingToken(command) => command.run(world),
+            Self::Token(command) => command.run(world).await,
             Self::Cluster(command) => command.run(world).await,
         }
+    }
+}
+
+impl Token {
+    async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let (Self::List(agent)
+        | Self::Create(Create { agent, .. })
+        | Self::Delete(Delete { agent, .. })) = &self;
+        let client = agent.client(&world.env)?;
+        let printed = match &self {
+            Self::Create(create) => return create.run(&client, world).await,
+            Self::List(_) => {
+                let columns = ["ID", "ExpirationTime", "Uses", "Node", "NodePrefix"];
+                list(&client, TOKENS, &columns).await
+            }
+            Self::Delete(Delete { id, .. }) => {
+                let deleted = client.delete("/v1/secure-join/token/", id, &[]).await;
+                deleted.map(|_| format!("Deleted the join token {id}"))
+            }
+        };
+        world.out.line(printed.map_err(Failure::context("Error"))?);
+        Ok(())
     }
 }
 
@@ -189,12 +218,7 @@ impl Cluster {
         | Self::ConfirmReview(agent)
         | Self::Revoke(Revoke { agent, .. })
         | Self::Status(agent)
-        | Self::Forget(Forget { agent, .. })
-        | Self::Token(
-            Token::List(agent)
-            | Token::Create(Create { agent, .. })
-            | Token::Delete(Delete { agent, .. }),
-        )) = &self;
+        | Self::Forget(Forget { agent, .. })) = &self;
         let client = agent.client(&world.env)?;
         if let Self::List(List { format, .. }) = &self
             && format.is_json()
@@ -222,24 +246,6 @@ impl Cluster {
             }
             Self::Status(_) => return rotation::show(client, out).await,
             Self::Forget(Forget { name: None, .. }) => return forget_gone(client, out).await,
-            Self::Token(Token::List(_)) => {
-                let columns = ["ID", "ExpirationTime", "Uses", "Node", "NodePrefix"];
-                list(client, TOKENS, &columns).await?
-            }
-            Self::Token(Token::Create(it)) => {
-                let body = it.body();
-                let created = client.put(TOKENS, "", &[], body.to_string().into()).await?;
-                for name in missing_policies(client, &[body]).await {
-                    out.problem(format_args!(
-                        "Warning: there is no policy {name}, so it grants nothing until you create it"
-                    ));
-                }
-                cell(created.json::<Value>()?.get("Token"))
-            }
-            Self::Token(Token::Delete(Delete { id, .. })) => {
-                client.delete("/v1/secure-join/token/", id, &[]).await?;
-                format!("Deleted the join token {id}")
-            }
             Self::Revoke(command) => return command.run(client, out).await,
             Self::Forget(Forget {
                 name: Some(name), ..
@@ -271,6 +277,20 @@ impl Cluster {
 }
 
 impl Create {
+    async fn run(&self, client: &Client, world: &mut World) -> Result<(), Failure> {
+        self.output.check()?;
+        let body = self.body();
+        let created = client.put(TOKENS, "", &[], body.to_string().into()).await;
+        let created = created.and_then(|got| got.json::<Value>());
+        let created = created.map_err(Failure::context("Error"))?;
+        for name in missing_policies(client, &[body]).await {
+            world.out.problem(format_args!(
+                "Warning: there is no policy {name}, so it grants nothing until you create it"
+            ));
+        }
+        self.output.print(&cell(created.get("Token")), world)
+    }
+
     fn body(&self) -> Value {
         json!({
             "TTL": self.ttl, "Uses": self.uses, "Node": self.node, "NodePrefix": self.node_prefix,

@@ -229,7 +229,7 @@ impl Cluster {
     fn check_rows(&self, agent: &WhyJson, shows_whole: bool) -> Vec<Row> {
         let unknown = |why: &str| vec![("Checks", format!("unknown: {why}"))];
         let seen = Seen::so_far();
-        let hidden = if seen.has_token {
+        let hidden = if seen.is_filtered {
             "ACLs hide failing checks from this token"
         } else {
             "no token"

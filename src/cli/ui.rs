@@ -1,8 +1,11 @@
 //! `ui`: prints a link to the web page, with a token that expires.
 
+use quorate_base::acl::template;
 use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
+use super::secrets::SecretOutput;
+use super::values::lifetime;
 use super::{Failure, World};
 
 /// Print a link to the web page, with a token that expires
@@ -11,13 +14,16 @@ use super::{Failure, World};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate ui -write -ttl=1h")]
 pub(super) struct Ui {
-    /// Let the token change everything, and not only read it
+    /// Let the token change everything; by default it only reads what the web UI shows
     #[arg(long)]
     write: bool,
 
     /// How long the token lasts
-    #[arg(long, value_name = "DURATION", default_value = "8h")]
+    #[arg(long, value_name = "DURATION", default_value = "8h", value_parser = lifetime)]
     ttl: String,
+
+    #[command(flatten)]
+    output: SecretOutput,
 
     #[command(flatten)]
     agent: AgentOptions,
@@ -25,6 +31,7 @@ pub(super) struct Ui {
 
 impl Ui {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        self.output.check()?;
         let client = self.agent.client(&world.env)?;
         let own = client.get_json("/v1/agent/self", &[]).await;
         let own: Value = own.map_err(Failure::context("Error"))?;
@@ -41,13 +48,18 @@ impl Ui {
         let mut link = format!("http://127.0.0.1:{port}/ui/");
         let mut rights = None;
         if field("/Stats/consul/acl") == "enabled" {
-            let (policy, verb) = if self.write {
-                ("global-management", "change")
+            let (field, link_to, may) = if self.write {
+                (
+                    "Policies",
+                    json!({"Name": "global-management"}),
+                    "change all data",
+                )
             } else {
-                ("builtin/global-read-only", "read")
+                let reader = json!({"TemplateName": template::UI});
+                ("TemplatedPolicies", reader, "read what the web UI shows")
             };
             let token = json!({
-                "Description": "quorate ui", "Policies": [{"Name": policy}], "Local": true,
+                "Description": "quorate ui", field: [link_to], "Local": true,
                 "ExpirationTTL": self.ttl,
             });
             let created = client.put("/v1/acl/token", "", &[], token.to_string().into());
@@ -58,10 +70,13 @@ impl Ui {
                 .get("SecretID")
                 .and_then(Value::as_str)
                 .unwrap_or_default();
-            rights = Some(format!(
-                "Whoever has this link can {verb} all data for {}.",
-                self.ttl
-            ));
+            rights = Some(format!("Whoever has this link can {may} for {}.", self.ttl));
+        }
+        if self.output.divert(&link, world)? {
+            link = format!(
+                "the link in {}",
+                self.output.destination().unwrap_or_default()
+            );
         }
         let host = field("/Member/Addr").as_str().unwrap_or_default();
         world.out.line(format!(

@@ -16,7 +16,7 @@ RELEASED = (ROOT / "tests/released/commit").read_text().strip()
 NAMES = ("server-1", "server-2", "server-3", "web-1")
 SERVER_SETUP = block("deploy.md", "setup -server").strip()
 ADMIT = block("deploy.md", "secure-join admit").strip()
-CLIENT_SETUP = block("deploy.md", "-join-token-file").strip().replace("echo TOKEN", "cat web.token")
+CLIENT_SETUP = "cat web.token | " + block("deploy.md", "-join-token-file").strip()
 # What the guide of the last release needs: the management token, and a rule in a file.
 WITH_TOKEN = "export QUORATE_HTTP_TOKEN=$(quorate secure-join show management-token /etc/consul.d/cluster.secret)\n"
 WRITE_RULE = "quorate secure-join lasting-token -group=web -network=10.0.0.0/24 -service=web -dns cluster.secret >web.hcl"
@@ -127,8 +127,7 @@ def deploy(hosts: Sequence[Host], server_setup: str = SERVER_SETUP, client_setup
 def await_healthy(server: Host, status: str = block("deploy.md", "quorate status")) -> None:
     """Waits until `status` shows what the guides show, apart from the cluster's id and the leader."""
     shown = [line for line in block("deploy.md", "of which 3 vote").splitlines() if line != "..."]
-    # An agent of the last release has no line on security.
-    wanted = {line for line in shown if not line.startswith(("Agent ", "Leader ", "Security "))}
+    wanted = {line for line in shown if not line.startswith(("Agent ", "Leader "))}
 
     def is_healthy() -> bool:
         printed = server.run(status)

@@ -83,8 +83,9 @@ def first_year(program: Path) -> None:
             return outside("bash", "-ec", f"cd {laptop}\n{programs}{script}")
 
         hour = block("../README.md", "secure-join init")
-        line = next(line for line in on_laptop(hour).splitlines() if "-join-token-file" in line)
-        on_laptop(f"ssh {client.address} " + shlex.quote(f"{line} {inline('../README.md', '-hcl=')}"))
+        on_laptop(hour + block("../README.md", "secure-join admit"))
+        token = client.read("/etc/consul.d/join.token").decode().strip()
+        check("no journal has the token", all(token not in host.run("journalctl --no-pager") for host in hosts))
         resolve = "getent hosts web.service.consul | cut -d' ' -f1 || true"
         check("the first hour ends with a name that resolves", client.run(resolve) == client.address)
         check("a laptop sees the cluster", "1 may fail" in until("all vote", lambda: healthy(on_laptop(block("daily-work.md", "ssh 10.0.0.1")))))

@@ -60,7 +60,7 @@ def changes(program: Path) -> None:
 
         files = server.run("cat cluster.secret\n" + ADMIT)
         server.run(block("deploy.md", "secure-join init"))
-        check("`init` and `admit` can be repeated", server.run("cat cluster.secret\n" + ADMIT).split("echo")[1:] == files.split("echo")[1:])
+        check("`init` and `admit` can be repeated", server.run("cat cluster.secret\n" + ADMIT) == files)
         for host, command in (server, SERVER_SETUP), (client, CLIENT_SETUP):
             before = state_of(host)
             printed = host.run(command)

@@ -72,11 +72,12 @@ def fixed_addresses(program: Path) -> None:
         *servers, client = hosts = fleet.boot_four()
         servers[0].run(block(page, "secure-join init"))
         for server in servers:
-            servers[0].copy_to(server, "cluster.secret", "web.hcl")
+            servers[0].copy_to(server, "cluster.secret")
             server.run(block(page, "setup -server"))
-        await_healthy(servers[0], WITH_TOKEN + "quorate status")
-        servers[0].copy_to(client, "web.token")
-        client.run(block(page, "-join-token-file"))
+        await_healthy(servers[0])
+        printed = servers[0].run(block(page, "secure-join admit"))
+        token = next(word for word in printed.split() if word.startswith("quorate-join-"))
+        client.run(block(page, "-join-token-file").replace("TOKEN", token))
         await_service(client)
         upgrade(fleet, hosts)
 

@@ -108,7 +108,7 @@ class Machine(abc.ABC):
 
     def token_for(self, program: str) -> str:
         """Creates the token that the manual gives the program."""
-        return self.run(block("programs.md", f"-description={program} ")).split("SecretID:")[1].split()[0]
+        return self.run(block("programs.md", f"-description={program} ").replace(f"={program}.token", "=-")).split()[0]
 
 
 def settings(text: str, token: str) -> str:

@@ -11,6 +11,9 @@ pub(crate) const SETUP: &str = "sudo quorate setup ";
 /// Names the socket that `sudo quorate` would find on a real machine.
 pub(crate) const SUDO_SOCKET: &str = "SUDO_SOCKET";
 
+/// The file with what the operator would paste when `setup` asks for the token.
+const TYPED: &str = "typed";
+
 /// A command of an `sh` block, or a whole `hcl` block.
 #[derive(Debug)]
 pub(crate) enum Step {
@@ -54,11 +57,8 @@ impl Shell {
     /// The flags of a page's `setup` command, for an agent that runs without systemd and in any
     /// folder.
     pub(crate) async fn agent_flags(&mut self, line: &str) -> Result<Vec<String>, String> {
-        let (input, flags) = line.split_once(SETUP).ok_or("this is no `setup`")?;
-        if let Some(command) = input.strip_suffix("| ") {
-            self.run(&format!("{command} >standard-input")).await?;
-        }
-        let flags = flags.replace("-file=- ", "-file=standard-input ");
+        let (_, flags) = line.split_once(SETUP).ok_or("this is no `setup`")?;
+        let flags = flags.replace("-file=- ", &format!("-file={TYPED} "));
         let words = self.run(&format!("printf '%s\\n' {flags}")).await?;
         let absolute = format!("-file={}/", self.dir.display());
         let flags = words.lines().filter(|word| *word != "-resolver");
@@ -66,17 +66,14 @@ impl Shell {
         Ok(flags.collect())
     }
 
-    /// Runs `secure-join admit`, and lets `TOKEN` stand for the token that it prints.
+    /// Runs `secure-join admit`, and keeps the token that it prints for the next `setup`.
     pub(crate) async fn admit(&mut self, line: &str) -> Result<(), String> {
         let printed = self.run(line).await?;
         let token = printed
             .split_whitespace()
             .find(|word| word.starts_with("quorate-join-"));
-        self.replacements.push((
-            "echo TOKEN",
-            format!("echo {}", token.ok_or(printed.as_str())?),
-        ));
-        Ok(())
+        let token = token.ok_or(printed.as_str())?;
+        std::fs::write(self.dir.join(TYPED), token).map_err(|error| error.to_string())
     }
 
     /// Runs a line, and returns its output; as the error if it fails. `export` lasts.

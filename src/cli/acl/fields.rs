@@ -4,11 +4,8 @@ use quorate_base::acl::{Kind, Secret};
 use quorate_config::AclRules;
 use serde_json::{Map, Value, json};
 
-use crate::cli::kv::read_data;
+use crate::cli::values::{filled, lifetime, read_secret, read_text};
 use crate::cli::{Failure, World};
-
-/// How much of a file is read. The agent refuses a body long before that.
-const TEXT_BYTES_MAX: u64 = 8 << 20;
 
 type Object = Map<String, Value>;
 
@@ -26,13 +23,6 @@ pub(in crate::cli) trait Fields: clap::Args {
 
     /// Writes what was given into the object's JSON.
     fn apply(self, object: &mut Object, mode: Mode, world: &mut World) -> Result<(), Failure>;
-}
-
-/// Reads an argument that is text, `@FILE`, or `-` for standard input.
-pub(super) fn read_text(argument: &str, world: &mut World) -> Result<String, Failure> {
-    let text =
-        quorate_providers::internal::decode_text(&read_data(argument, TEXT_BYTES_MAX, world)?);
-    text.map_err(|error| Failure::new(format!("Error! The input {error}")))
 }
 
 pub(super) fn set(object: &mut Object, name: &str, value: Option<impl Into<Value>>) {
@@ -56,7 +46,7 @@ pub(in crate::cli) struct PolicyFields {
     rules: Option<String>,
 
     /// A datacenter in which the policy applies; may be repeated [default: all]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = filled)]
     valid_datacenter: Vec<String>,
 }
 
@@ -64,12 +54,8 @@ impl Fields for PolicyFields {
     const KIND: Kind = Kind::Policy;
 
     fn apply(self, object: &mut Object, _: Mode, world: &mut World) -> Result<(), Failure> {
-        let rules = self.rules.map(|it| read_text(&it, world)).transpose()?;
-        let parsed = rules.as_deref().and_then(|text| AclRules::parse(text).ok());
-        for warning in parsed.into_iter().flat_map(|parsed| parsed.warnings) {
-            world.out.problem(format_args!("Warning: {warning}"));
-        }
-        set(object, "Rules", rules);
+        let rules = self.rules.map(|argument| read_rules(&argument, world));
+        set(object, "Rules", rules.transpose()?);
         set(
             object,
             "Datacenters",
@@ -77,6 +63,42 @@ impl Fields for PolicyFields {
         );
         Ok(())
     }
+}
+
+/// Reads the argument of `-rules`, and warns of what has no effect in it. The agent reports errors.
+fn read_rules(argument: &str, world: &mut World) -> Result<String, Failure> {
+    let text = read_text(argument, world)?;
+    let Ok(parsed) = AclRules::parse(&text) else {
+        return Ok(text);
+    };
+    // A template that has failed leaves nothing, or only its comments. Losing a `deny` grants access.
+    if parsed.rules.is_empty() && parsed.warnings.is_empty() {
+        return Err(Failure::new(
+            "Error! The input has no rule, so nothing was changed. For a policy without rules, leave -rules out; `update` then needs -no-merge",
+        ));
+    }
+    for warning in parsed.warnings {
+        world.out.problem(format_args!("Warning: {warning}"));
+    }
+    Ok(text)
+}
+
+/// The parser of a service identity. Without datacenters it holds in all, which `web:$DC` must not mean.
+fn service_identity(text: &str) -> Result<String, &'static str> {
+    match text.split_once(':') {
+        Some((_, datacenters)) if datacenters.trim_matches(',').is_empty() => {
+            Err("no datacenter follows the colon; name one, or remove the colon")
+        }
+        _ => Ok(text.to_owned()),
+    }
+}
+
+/// The parser of `-max-token-ttl`. The API takes an empty text for no limit.
+fn lifetime_or_none(text: &str) -> Result<String, &'static str> {
+    if text == "none" {
+        return Ok(String::new());
+    }
+    lifetime(text).map_err(|_why| "give a time above zero, such as 8h, or `none` for no limit")
 }
 
 /// Replaces a list of links, unless `given` is empty. With `merges` it extends the list instead.
@@ -127,7 +149,7 @@ pub(in crate::cli) struct RoleFields {
     policy_name: Vec<String>,
 
     /// Grant what this service needs; may be repeated
-    #[arg(long, value_name = "NAME[:DATACENTER,...]")]
+    #[arg(long, value_name = "NAME[:DATACENTER,...]", value_parser = service_identity)]
     service_identity: Vec<String>,
 
     /// Grant what the agent of this node needs; may be repeated
@@ -186,7 +208,7 @@ impl Fields for RoleFields {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct TokenFields {
-    /// The secret of a new token, a UUID [default: a random one]
+    /// The secret of a new token: a UUID, @FILE, or - for standard input [default: a random one]
     #[arg(long, value_name = "UUID")]
     secret: Option<Secret>,
 
@@ -195,7 +217,7 @@ pub(in crate::cli) struct TokenFields {
     local: bool,
 
     /// The lifetime of a new token, at least 1m [default: no limit]
-    #[arg(long, value_name = "DURATION")]
+    #[arg(long, value_name = "DURATION", value_parser = lifetime)]
     expires_ttl: Option<String>,
 
     #[command(flatten)]
@@ -226,7 +248,7 @@ pub(in crate::cli) struct TokenFields {
     append_role_name: Vec<String>,
 
     /// Like -service-identity, but keeps the stored ones
-    #[arg(long, value_name = "NAME[:DATACENTER,...]")]
+    #[arg(long, value_name = "NAME[:DATACENTER,...]", value_parser = service_identity)]
     append_service_identity: Vec<String>,
 
     /// Like -node-identity, but keeps the stored ones
@@ -261,8 +283,15 @@ struct Merges {
 impl Fields for TokenFields {
     const KIND: Kind = Kind::Token;
 
-    fn apply(self, object: &mut Object, _: Mode, _: &mut World) -> Result<(), Failure> {
-        set(object, "SecretID", self.secret.as_ref().map(Secret::expose));
+    fn apply(self, object: &mut Object, _: Mode, world: &mut World) -> Result<(), Failure> {
+        let secret = self.secret.map(|given| read_secret(given.expose(), world));
+        let secret = secret.transpose()?;
+        if secret.as_ref().is_some_and(String::is_empty) {
+            return Err(Failure::new(
+                "Error! -secret is empty; for a random secret, leave the flag out",
+            ));
+        }
+        set(object, "SecretID", secret);
         set(object, "Local", self.local.then_some(true));
         set(object, "ExpirationTTL", self.expires_ttl);
         self.links.link_all(object, &self.merges)?;
@@ -289,13 +318,17 @@ pub(in crate::cli) struct AuthMethodFields {
     #[arg(long, value_name = "TEXT")]
     display_name: Option<String>,
 
-    /// The lifetime of its tokens, at least 1m [default: no limit]
-    #[arg(long, value_name = "DURATION")]
+    /// The lifetime of its tokens, at least 1m, or none [default: none]
+    #[arg(long, value_name = "DURATION", value_parser = lifetime_or_none)]
     max_token_ttl: Option<String>,
 
     /// local or global [default: local]
     #[arg(long, value_name = "LOCALITY")]
     token_locality: Option<String>,
+
+    /// Has no effect
+    #[arg(long, value_name = "FORMAT")]
+    token_name_format: Option<String>,
 
     /// The settings of the method as JSON, @FILE, or - for standard input
     #[arg(long, value_name = "JSON")]
@@ -309,7 +342,7 @@ pub(in crate::cli) struct AuthMethodFields {
     #[arg(long, value_name = "PEM")]
     kubernetes_ca_cert: Option<Secret>,
 
-    /// A service account token that may review tokens, or @FILE
+    /// A service account token that may review tokens, @FILE, or - for standard input
     #[arg(long, value_name = "JWT")]
     kubernetes_service_account_jwt: Option<Secret>,
 }
@@ -318,6 +351,11 @@ impl Fields for AuthMethodFields {
     const KIND: Kind = Kind::AuthMethod;
 
     fn apply(self, object: &mut Object, _: Mode, world: &mut World) -> Result<(), Failure> {
+        if self.token_name_format.is_some() {
+            world
+                .out
+                .problem("Warning: -token-name-format has no effect: tokens have no names");
+        }
         set(object, "Type", self.kind);
         set(object, "DisplayName", self.display_name);
         set(object, "MaxTokenTTL", self.max_token_ttl);
@@ -355,7 +393,7 @@ pub(in crate::cli) struct BindingRuleFields {
     method: Option<String>,
 
     /// Which identities it applies to, as a filter expression [default: all]
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = filled)]
     selector: Option<String>,
 
     /// service, node, role, policy or templated-policy [default: service]

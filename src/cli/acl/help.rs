@@ -24,7 +24,11 @@ pub(super) fn about(kind: Kind, verb: &str) -> String {
 pub(super) fn example(kind: Kind, verb: &str) -> String {
     let (noun, target, new) = match kind {
         Kind::Policy => ("policy", "-name=web", "-name=web -rules=@web.hcl"),
-        Kind::Token => ("token", "-accessor-id=986193b5", "-service-identity=web"),
+        Kind::Token => (
+            "token",
+            "-accessor-id=986193b5",
+            "-service-identity=web -out=web.token",
+        ),
         Kind::Role => ("role", "-name=web", "-name=web -policy-name=web"),
         Kind::AuthMethod => (
             "auth-method",
@@ -53,6 +57,7 @@ pub(super) fn own(flag: Arg, kind: Kind, verb: &str) -> Arg {
     let is_foreign = match flag.get_long().unwrap_or_default() {
         "name" => matches!(kind, Kind::Token | Kind::BindingRule),
         "id" => kind == Kind::AuthMethod || is_new && kind != Kind::Token,
+        "out" => !matches!(kind, Kind::Token | Kind::AuthMethod),
         "self" | "expanded" => kind != Kind::Token,
         "method" => !matches!(kind, Kind::Token | Kind::BindingRule),
         name => is_new && (name.starts_with("append-") || name.starts_with("merge-")),

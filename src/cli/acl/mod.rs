@@ -12,11 +12,11 @@ use serde_json::{Value, json};
 use super::connect::{AgentOptions, ServerOptions};
 use super::format::Format;
 use super::out::sanitize_line;
+use super::secrets::SecretOutput;
 use super::secure_join::cell;
+use super::values::{as_source, read_secret};
 use super::{DONE, Failure, NOTHING, World};
-use fields::{
-    AuthMethodFields, BindingRuleFields, PolicyFields, RoleFields, TokenFields, read_text,
-};
+use fields::{AuthMethodFields, BindingRuleFields, PolicyFields, RoleFields, TokenFields};
 use objects::{Api, CloneToken, Objects};
 
 #[derive(Debug, clap::Subcommand)]
@@ -89,14 +89,17 @@ pub(super) struct Common {
 
 /// Create the first management token
 ///
-/// This works once. To do it again, write the index from the error into the file
+/// Run it on a server. It works once. To do it again, write the index from the error into the file
 /// acl-bootstrap-reset in the leader's data directory.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  quorate acl bootstrap")]
+#[command(after_help = "Example:\n  quorate acl bootstrap -out=root.token")]
 pub(super) struct Bootstrap {
     /// File with the secret to use, or - for standard input [default: a random one]
     #[arg(value_name = "FILE")]
     file: Option<String>,
+
+    #[command(flatten)]
+    output: SecretOutput,
 
     #[command(flatten)]
     common: Common,
@@ -104,23 +107,21 @@ pub(super) struct Bootstrap {
 
 impl Bootstrap {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let secret = match self.file.as_deref() {
-            None => String::new(),
-            Some("-") => read_text("-", world)?,
-            Some(path) => read_text(&format!("@{path}"), world)?,
-        };
-        let body = json!({ "BootstrapSecret": secret.trim() });
+        self.output.check()?;
+        let secret = self.file.map(|file| read_secret(&as_source(&file), world));
+        let body = json!({ "BootstrapSecret": secret.transpose()?.unwrap_or_default() });
         let api = Api::new(&self.common, "Failed ACL bootstrapping", world)?;
         let sent = api.send(Method::PUT, "bootstrap", Some(&body)).await;
-        let token = sent.map_err(|failure| {
-            Failure::new(format!(
-                "{}\nIf the management token is lost: `quorate secure-join show management-token` \
-                 prints that of a secret file. Otherwise write the reset index into the file \
-                 acl-bootstrap-reset in the leader's data directory, and try again.",
-                failure.text
-            ))
+        let token = sent.map_err(|mut failure| {
+            // Only the refusal of a second bootstrap has such an index.
+            if failure.text.contains("reset index") {
+                failure.text += "\nIf the management token is lost: `quorate secure-join show management-token` \
+                    prints that of a secret file. Otherwise write the reset index into the file \
+                    acl-bootstrap-reset in the leader's data directory, and try again.";
+            }
+            failure
         })?;
-        print::one(Kind::Token, &token, &self.common, world)
+        print::one(Kind::Token, token, &self.common, &self.output, world)
     }
 }
 
@@ -192,7 +193,7 @@ pub(super) struct SetAgentToken {
 
 impl SetAgentToken {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let body = json!({ "Token": read_text(self.secret.expose(), world)?.trim() });
+        let body = json!({ "Token": read_secret(self.secret.expose(), world)? });
         let kind = if self.kind == "recovery" {
             "agent_recovery"
         } else {
@@ -255,7 +256,13 @@ impl Templates {
                 let path = format!("templated-policy/preview/{}", it.name);
                 let variables = fields::variables(&it.var)?;
                 let policy = api.send(Method::POST, &path, Some(&variables)).await?;
-                return print::one(Kind::Policy, &policy, common, world);
+                return print::one(
+                    Kind::Policy,
+                    policy,
+                    common,
+                    &SecretOutput::default(),
+                    world,
+                );
             }
         };
         let lines = match (&self, &found) {

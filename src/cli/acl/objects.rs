@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::fields::{Fields, Mode, set};
 use super::help::{about, example, own};
 use super::{Common, print};
+use crate::cli::secrets::SecretOutput;
 use crate::cli::{Failure, World};
 
 const PATH: &str = "/v1/acl/";
@@ -147,6 +148,9 @@ pub(in crate::cli) enum Objects<F: Fields> {
         expanded: bool,
 
         #[command(flatten)]
+        output: SecretOutput,
+
+        #[command(flatten)]
         common: Common,
     },
     #[command(about = about(F::KIND, "delete"), after_help = example(F::KIND, "delete"))]
@@ -166,6 +170,9 @@ pub(in crate::cli) enum Objects<F: Fields> {
         method: Option<String>,
 
         #[command(flatten)]
+        output: SecretOutput,
+
+        #[command(flatten)]
         common: Common,
     },
 }
@@ -181,6 +188,9 @@ pub(in crate::cli) struct Write<F: Fields> {
 
     #[command(flatten)]
     fields: F,
+
+    #[command(flatten)]
+    output: SecretOutput,
 
     #[command(flatten)]
     common: Common,
@@ -201,6 +211,7 @@ impl<F: Fields> Objects<F> {
                 target,
                 is_self,
                 expanded,
+                output,
                 common,
             } => {
                 let api = Api::new(&common, &failed("read"), world)?;
@@ -213,7 +224,7 @@ impl<F: Fields> Objects<F> {
                 };
                 let params = expanded.then_some(("expanded", "true"));
                 let found = api.get(&format!("{one}/{id}"), params.as_slice()).await?;
-                print::one(kind, &found, &common, world)
+                print::one(kind, found, &common, &output, world)
             }
             Self::Delete { target, common } => {
                 let api = Api::new(&common, &failed("delete"), world)?;
@@ -227,12 +238,16 @@ impl<F: Fields> Objects<F> {
                 ));
                 Ok(())
             }
-            Self::List { method, common } => {
+            Self::List {
+                method,
+                output,
+                common,
+            } => {
                 let params = method.as_deref().map(|name| ("authmethod", name));
                 let api = Api::new(&common, &format!("Failed to list {all}"), world)?;
                 let found = api.get(all, params.as_slice()).await?;
                 let lines = print::list(kind, &found, common.meta);
-                common.format.print(&found, lines, world)
+                print::whole(&found, lines, &common, &output, world)
             }
         }
     }
@@ -245,6 +260,7 @@ impl<F: Fields> Write<F> {
             Mode::Create => format!("Failed to create new {}", kind.as_str()),
             Mode::Merge | Mode::Replace => format!("Failed to update {}", kind.as_str()),
         };
+        self.output.check()?;
         let api = Api::new(&self.common, &failed, world)?;
         let (path, mut object) = if mode == Mode::Create {
             (one.to_owned(), json!({ id_field: self.target.id }))
@@ -257,12 +273,16 @@ impl<F: Fields> Write<F> {
             // What identifies the object stays, even with `-no-merge`.
             let is_kept = |name: &str| matches!(name, "Name" | "Local" | "Type");
             object.retain(|name, _| mode != Mode::Replace || is_kept(name));
+            if kind == Kind::Token && self.target.name.is_some() {
+                let notice = "Warning: -name has no effect: tokens have no names; use -description";
+                world.out.problem(notice);
+            }
             set(object, "Name", self.target.name);
             set(object, "Description", self.description);
             self.fields.apply(object, mode, world)?;
         }
         let stored = api.send(Method::PUT, &path, Some(&object)).await?;
-        print::one(kind, &stored, &self.common, world)
+        print::one(kind, stored, &self.common, &self.output, world)
     }
 }
 
@@ -279,15 +299,19 @@ pub(in crate::cli) struct CloneToken {
     description: Option<String>,
 
     #[command(flatten)]
+    output: SecretOutput,
+
+    #[command(flatten)]
     common: Common,
 }
 
 impl CloneToken {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        self.output.check()?;
         let api = Api::new(&self.common, "Error cloning token", world)?;
         let path = format!("token/{}/clone", self.target.id(Kind::Token, &api).await?);
         let body = json!({ "Description": self.description });
         let copy = api.send(Method::PUT, &path, Some(&body)).await?;
-        print::one(Kind::Token, &copy, &self.common, world)
+        print::one(Kind::Token, copy, &self.common, &self.output, world)
     }
 }

@@ -1,10 +1,11 @@
 //! Prints ACL objects with Consul's labels, which scripts search for.
 
-use quorate_base::acl::Kind;
+use quorate_base::acl::{HIDDEN, Kind};
 use serde_json::Value;
 
 use super::Common;
 use crate::cli::out::{sanitize, sanitize_line};
+use crate::cli::secrets::SecretOutput;
 use crate::cli::{Failure, World};
 
 /// The lists of a token or role, with their headings.
@@ -135,14 +136,48 @@ fn lines(kind: Kind, object: &Value, has_meta: bool) -> Vec<String> {
     all
 }
 
+/// Prints an object. With `-out`, a token's secret goes there alone, and any other object whole.
 pub(super) fn one(
     kind: Kind,
-    object: &Value,
+    mut object: Value,
     common: &Common,
+    output: &SecretOutput,
     world: &mut World,
 ) -> Result<(), Failure> {
-    let lines = lines(kind, object, common.meta);
-    common.format.print(object, lines, world)
+    let (Some(secret), Some(destination)) = (object.get_mut("SecretID"), output.destination())
+    else {
+        return whole(
+            &object,
+            lines(kind, &object, common.meta),
+            common,
+            output,
+            world,
+        );
+    };
+    if secret == HIDDEN {
+        return Err(Failure::new(
+            "Error! The token's secret is hidden, because reading it needs acl:write",
+        ));
+    }
+    output.divert(secret.as_str().unwrap_or_default(), world)?;
+    *secret = format!("<in {destination}>").into();
+    let lines = lines(kind, &object, common.meta);
+    common.format.print(&object, lines, world)
+}
+
+/// Prints a result, or writes all of it as `-out` says.
+pub(super) fn whole(
+    result: &Value,
+    lines: Vec<String>,
+    common: &Common,
+    output: &SecretOutput,
+    world: &mut World,
+) -> Result<(), Failure> {
+    match output.destination() {
+        None => common.format.print(result, lines, world),
+        Some(_) if common.format.is_json() => output.print(&format!("{result:#}"), world),
+        Some(_) => output.print(&lines.join("\n"), world),
+    }
 }
 
 pub(super) fn list(kind: Kind, objects: &Value, has_meta: bool) -> Vec<String> {

@@ -15,6 +15,9 @@ use clap::builder::PossibleValue;
 use clap::{Arg, ArgAction, Command};
 use quorate_config::{nearest, parse_switch, replacing_join};
 
+/// Without these flags, a command would print a secret, work on another directory, or make a new token.
+const PATHS_THAT_MATTER: [&str; 3] = ["out", "data-dir", "join-token-file"];
+
 /// An invalid command-line flag. If Go's `flag` package has an error for the same mistake, this
 /// error's message starts with Go's wording.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -204,7 +207,11 @@ fn convert_flag(
     let is_one_path = arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
         && matches!(arg.get_action(), ArgAction::Set);
     if is_one_path && value.is_empty() {
-        return Ok(None);
+        if !PATHS_THAT_MATTER.contains(&name.as_str()) {
+            return Ok(None);
+        }
+        let (value, why) = (String::new(), super::values::EMPTY.to_owned());
+        return Err(FlagError::Value { name, value, why });
     }
     if let Some(why) = why_invalid(arg, &value) {
         let value = value.to_string_lossy().into_owned();

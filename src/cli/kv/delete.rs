@@ -1,6 +1,6 @@
 //! `kv delete`.
 
-use super::{PATH, is_done, is_refusal, missing_key, one_key};
+use super::{KeyForm, PATH, is_done, is_refusal, missing_key, one_key};
 use crate::cli::connect::ServerOptions;
 use crate::cli::{Failure, World};
 
@@ -12,7 +12,7 @@ use crate::cli::{Failure, World};
     after_help = "Examples:\n  quorate kv delete app/mode\n  quorate kv delete -recurse app/"
 )]
 pub(in crate::cli) struct Delete {
-    /// The key, or a prefix with -recurse; / stands for all keys
+    /// The key, or a prefix with -recurse
     #[arg(value_name = "KEY_OR_PREFIX")]
     args: Vec<String>,
 
@@ -28,6 +28,13 @@ pub(in crate::cli) struct Delete {
     #[arg(long)]
     recurse: bool,
 
+    /// Delete every key in the store
+    #[arg(long, conflicts_with_all = ["args", "cas"])]
+    all: bool,
+
+    #[command(flatten)]
+    form: KeyForm,
+
     #[command(flatten)]
     server: ServerOptions,
 }
@@ -41,11 +48,12 @@ impl Delete {
         let index = self.modify_index.to_string();
         let mut params = self.server.params();
         params.extend(self.cas.then_some(("cas", index.as_str())));
-        params.extend(self.recurse.then_some(("recurse", "")));
+        let is_tree = self.recurse || self.all;
+        params.extend(is_tree.then_some(("recurse", "")));
         let answer = is_done(client.delete(PATH, key, &params).await);
         let is_deleted = answer.map_err(|error| {
-            let what = if self.recurse { "prefix" } else { "key" };
-            Failure::new(if (self.recurse || self.cas) && is_refusal(&error) {
+            let what = if is_tree { "prefix" } else { "key" };
+            Failure::new(if (is_tree || self.cas) && is_refusal(&error) {
                 format!("Error! Did not delete {what} {key}: {error}")
             } else {
                 format!("Error deleting {what} {key}: {error}")
@@ -55,7 +63,9 @@ impl Delete {
             let text = format!("Error! Did not delete key {key}: CAS failed");
             return Err(Failure::new(text));
         }
-        world.out.line(if self.recurse {
+        world.out.line(if self.all {
+            "Success! Deleted all keys".to_owned()
+        } else if self.recurse {
             format!("Success! Deleted keys with prefix: {key}")
         } else {
             format!("Success! Deleted key: {key}")
@@ -65,12 +75,13 @@ impl Delete {
 
     /// Rejects invalid combinations of options. The checks run in the same order as in Consul.
     fn check(&self, key: &str) -> Result<(), Failure> {
-        if key.is_empty() && !self.recurse {
+        if key.is_empty() && !self.recurse && !self.all {
             return Err(missing_key());
         }
-        // An unset variable in a script looks like that.
-        let text = if self.args.iter().all(String::is_empty) {
-            "Error! The prefix is empty. To delete all keys, run `quorate kv delete -recurse /`."
+        // With an unset variable, "$APP" and "$APP/" look like that.
+        let is_root = key.is_empty() || key == "/" && !self.form.literal;
+        let text = if is_root && self.recurse && !self.all {
+            "Error! The prefix is empty, so nothing was deleted. To delete all keys, run `quorate kv delete -all`."
         } else if self.cas && self.modify_index == 0 {
             "Cannot delete a key that does not exist. Provide a -modify-index greater than than 0."
         } else if self.modify_index != 0 && !self.cas {
@@ -78,7 +89,7 @@ impl Delete {
         } else if self.recurse && self.cas {
             "Cannot specify both -cas and -recurse!"
         } else {
-            return Ok(());
+            return self.form.check_change(key);
         };
         Err(Failure::new(text))
     }

@@ -5,7 +5,7 @@ use quorate_http::Seen;
 use serde_json::Value;
 
 use super::entries::{Batches, Entry};
-use super::{PATH, one_key};
+use super::{KeyForm, PATH, one_key};
 use crate::cli::connect::ReadOptions;
 use crate::cli::progress::Progress;
 use crate::cli::{Failure, World};
@@ -25,6 +25,9 @@ pub(in crate::cli) struct Export {
     args: Vec<String>,
 
     #[command(flatten)]
+    form: KeyForm,
+
+    #[command(flatten)]
     read: ReadOptions,
 }
 
@@ -32,7 +35,7 @@ impl Export {
     /// Prints the list of keys. After a failure the list has no end, so that nothing imports it.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let failed = "Error querying Consul agent";
-        let prefix = one_key(&self.args)?;
+        let prefix = self.form.to_read(one_key(&self.args)?);
         let client = self.read.agent.client(&world.env)?;
         let mut params = self.read.params();
         params.extend([("recurse", ""), ("stream", "")]);
@@ -45,7 +48,9 @@ impl Export {
                 && !world.out.is_broken()
             {
                 let mut text = String::new();
-                for entry in batch.map_err(Failure::context(failed))? {
+                let mut entries = batch.map_err(Failure::context(failed))?;
+                entries.retain(|entry| self.form.is_below(prefix, &entry.key));
+                for entry in entries {
                     text.push_str(&list_item(entry, count == 0));
                     count += 1;
                     progress.report(&mut world.out, format_args!("Exported {count} keys so far"));

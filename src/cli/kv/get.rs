@@ -6,7 +6,7 @@ use quorate_api::keys::KvJson;
 use quorate_http::Client;
 use serde::de::DeserializeOwned;
 
-use super::{PATH, missing_key, one_key};
+use super::{KeyForm, PATH, missing_key, one_key};
 use crate::cli::connect::ReadOptions;
 use crate::cli::{Failure, World};
 
@@ -49,6 +49,9 @@ pub(in crate::cli) struct Get {
     separator: String,
 
     #[command(flatten)]
+    form: KeyForm,
+
+    #[command(flatten)]
     read: ReadOptions,
 }
 
@@ -56,7 +59,7 @@ impl Get {
     /// Reads the requested keys and prints them. A request for one key fails if that key does not
     /// exist. Listing a prefix that has no keys is not an error.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let key = one_key(&self.args)?;
+        let key = self.form.to_read(one_key(&self.args)?);
         if key.is_empty() && !self.recurse && !self.keys {
             return Err(missing_key());
         }
@@ -66,10 +69,12 @@ impl Get {
         }
         let shape = self.recurse.then_some(("recurse", ""));
         let found: Option<Vec<KvJson>> = self.fetch(&client, key, shape).await?;
+        let mut found = found.unwrap_or_default();
+        found.retain(|entry| self.form.is_below(key, &entry.key));
         if self.recurse {
-            return self.print_all(&found.unwrap_or_default(), world);
+            return self.print_all(&found, world);
         }
-        let Some(entry) = found.as_deref().and_then(<[KvJson]>::first) else {
+        let Some(entry) = found.first() else {
             return Err(Failure::new(format!("Error! No key exists at: {key}")));
         };
         if self.detailed {
@@ -103,7 +108,9 @@ impl Get {
         let separator = separator.filter(|(_, text)| !text.is_empty());
         let shape = [("keys", "")].into_iter().chain(separator);
         let keys: Option<Vec<String>> = self.fetch(client, prefix, shape).await?;
-        world.out.lines(keys.unwrap_or_default());
+        let mut keys = keys.unwrap_or_default();
+        keys.retain(|key| self.form.is_below(prefix, key));
+        world.out.lines(keys);
         Ok(())
     }
 

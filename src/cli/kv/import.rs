@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use tempfile::SpooledTempFile;
 
 use super::entries::{self, Entry};
-use super::{PATH, without_slash};
+use super::{KeyForm, PATH};
 use crate::cli::connect::ServerOptions;
 use crate::cli::out::Out;
 use crate::cli::progress::Progress;
+use crate::cli::values::filled;
 use crate::cli::{Failure, World};
 
 /// The copy of a pipe stays in memory up to this size.
@@ -33,8 +34,11 @@ pub(in crate::cli) struct Import {
     args: Vec<String>,
 
     /// Prefix to import the keys under
-    #[arg(long, value_name = "PREFIX", default_value = "")]
-    prefix: String,
+    #[arg(long, value_name = "PREFIX", value_parser = filled)]
+    prefix: Option<String>,
+
+    #[command(flatten)]
+    form: KeyForm,
 
     #[command(flatten)]
     server: ServerOptions,
@@ -55,6 +59,8 @@ impl Import {
             [data] => data,
             more => return Err(super::too_many("1", more.len())),
         };
+        self.form
+            .check_change(self.prefix.as_deref().unwrap_or_default())?;
         let mut batches =
             entries::Batches::read(checked(data, world)?, 2 * entries::BATCH_BYTES_MAX);
         let client = self.server.agent.client(&world.env)?;
@@ -78,9 +84,9 @@ impl Import {
         Ok(Key {
             value: value_of(&entry)?.into(),
             flags: entry.flags,
-            name: match self.prefix.trim_end_matches('/') {
-                "" => entry.key,
-                folder => format!("{folder}/{}", without_slash(&entry.key)),
+            name: match &self.prefix {
+                Some(folder) => format!("{}/{}", folder.trim_end_matches('/'), entry.key),
+                None => entry.key,
             },
         })
     }
@@ -88,8 +94,8 @@ impl Import {
     /// Writes keys in one transaction, and returns whether that has worked.
     async fn write_together(&self, client: &Client, keys: &[Key]) -> bool {
         let set = |key: &Key| {
-            let (name, value) = (without_slash(&key.name), BASE64.encode(&key.value));
-            json!({"KV": {"Verb": "set", "Key": name, "Flags": key.flags, "Value": value}})
+            let value = BASE64.encode(&key.value);
+            json!({"KV": {"Verb": "set", "Key": key.name, "Flags": key.flags, "Value": value}})
         };
         let body = keys.iter().map(set).collect::<Value>().to_string();
         let params = self.server.params();
@@ -103,7 +109,7 @@ impl Import {
         let (name, flags) = (&key.name, key.flags.to_string());
         let mut params = self.server.params();
         params.push(("flags", &flags));
-        let sent = client.put(PATH, without_slash(name), &params, key.value.clone());
+        let sent = client.put(PATH, name, &params, key.value.clone());
         let failed = format!("Error! Failed writing data for key {name}");
         sent.await.map(drop).map_err(Failure::context(&failed))
     }

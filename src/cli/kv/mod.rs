@@ -1,7 +1,7 @@
 //! `kv`: reads and writes the key-value store.
 //!
-//! Keys never begin with a slash, but users often type one. These commands therefore treat
-//! `/app/mode` as `app/mode`.
+//! A leading slash is usually a mistake: users type one by habit, and `"$ENV/app"` has one if the variable is
+//! unset. So a read ignores it, as in Consul, and a write or a deletion refuses it. `-literal` keeps it.
 
 mod delete;
 mod entries;
@@ -9,9 +9,6 @@ mod export;
 mod get;
 mod import;
 mod put;
-
-use std::fs::File;
-use std::io::Read;
 
 use quorate_http::{ClientError, Got};
 
@@ -40,41 +37,51 @@ impl Kv {
 
 const PATH: &str = "/v1/kv/";
 
+// The option `-literal`. This is not a doc comment, because clap would use it as the commands' description.
+#[derive(Debug, Clone, Copy, clap::Args)]
+struct KeyForm {
+    /// Take the key or prefix exactly as it is written, even with a leading slash
+    #[arg(long)]
+    literal: bool,
+}
+
+impl KeyForm {
+    /// The key or prefix that a read is about.
+    fn to_read(self, given: &str) -> &str {
+        match given.strip_prefix('/') {
+            Some(rest) if !self.literal => rest,
+            _ => given,
+        }
+    }
+
+    /// Whether a key answers a read of this prefix. The agent answers with `a/b` if it finds nothing at `/a/b`.
+    fn is_below(self, prefix: &str, key: &str) -> bool {
+        !self.literal || key.starts_with(prefix)
+    }
+
+    fn check_change(self, given: &str) -> Result<(), Failure> {
+        if self.literal || !given.starts_with('/') {
+            return Ok(());
+        }
+        Err(Failure::new(format!(
+            "Error! {given:?} begins with a slash, as after an unset variable, so nothing was changed. Remove \
+             the slash, or add -literal if it is part of the key."
+        )))
+    }
+}
+
 /// The KEY argument of `kv get`, `kv delete` or `kv export`; empty if none is given.
 fn one_key(args: &[String]) -> Result<&str, Failure> {
     match args {
         [] => Ok(""),
-        [key] => Ok(without_slash(key)),
+        [key] => Ok(key),
         more => Err(too_many("1", more.len())),
     }
-}
-
-/// Returns the bytes that a DATA argument stands for. `@FILE` reads a file and `-` reads standard
-/// input, each up to `limit` bytes. Any other argument is the data itself.
-pub(super) fn read_data(data: &str, limit: u64, world: &mut World) -> Result<Vec<u8>, Failure> {
-    let mut bytes = Vec::new();
-    let mut read = |from: &mut dyn Read| from.take(limit).read_to_end(&mut bytes);
-    if let Some(path) = data.strip_prefix('@') {
-        File::open(path)
-            .and_then(|mut file| read(&mut file))
-            .map_err(Failure::context(&format!(
-                "Error! Failed to read file {path}"
-            )))?;
-    } else if data == "-" {
-        read(&mut *world.stdin).map_err(Failure::context("Error! Failed to read stdin"))?;
-    } else {
-        return Ok(data.into());
-    }
-    Ok(bytes)
 }
 
 pub(super) fn too_many(expected: &str, count: usize) -> Failure {
     let text = format!("Too many arguments (expected {expected}, got {count})");
     Failure::new(text)
-}
-
-fn without_slash(key: &str) -> &str {
-    key.strip_prefix('/').unwrap_or(key)
 }
 
 fn missing_key() -> Failure {

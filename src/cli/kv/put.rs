@@ -3,8 +3,9 @@
 use quorate_base::types::decode;
 use quorate_config::WRITE_BYTES_MAX;
 
-use super::{PATH, is_done, is_refusal, missing_key, read_data, too_many, without_slash};
+use super::{KeyForm, PATH, is_done, is_refusal, missing_key, too_many};
 use crate::cli::connect::ServerOptions;
+use crate::cli::values::read_data;
 use crate::cli::{Failure, World};
 
 /// Write a key
@@ -52,6 +53,9 @@ pub(in crate::cli) struct Put {
     session: Option<String>,
 
     #[command(flatten)]
+    form: KeyForm,
+
+    #[command(flatten)]
     server: ServerOptions,
 }
 
@@ -64,7 +68,7 @@ impl Put {
             [key, data] => (key, data.as_str()),
             more => return Err(too_many("1 or 2", more.len())),
         };
-        let key = without_slash(key);
+        self.form.check_change(key)?;
         let session = self.session.as_deref().unwrap_or_default();
         let locking = self
             .acquire

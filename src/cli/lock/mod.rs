@@ -81,7 +81,11 @@ pub(super) struct Lock {
 impl Lock {
     /// Acquires the lock, runs the program, and releases the lock. Returns the exit code.
     pub(super) async fn run(self, world: &mut World) -> Result<u8, Failure> {
-        let Some((prefix, program @ [_, ..])) = self.args.split_first() else {
+        // With an empty prefix, unrelated jobs would share one lock. An empty program would succeed.
+        let is_filled = |(prefix, program): &(&String, &[String])| {
+            !prefix.trim_matches('/').is_empty() && !program.concat().trim().is_empty()
+        };
+        let Some((prefix, program)) = self.args.split_first().filter(is_filled) else {
             let text = "Key prefix and child command must be specified";
             return Err(Failure::misuse(text));
         };

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::cli::connect::ServerOptions;
+use crate::cli::values::filled;
 use crate::cli::{Failure, World};
 
 /// Remove a server from the raft configuration
@@ -59,7 +60,7 @@ impl RemovePeer {
 #[command(after_help = "Example:\n  quorate operator raft transfer-leader")]
 pub(in crate::cli) struct TransferLeader {
     /// ID of the new leader: its node ID or raft ID [default: the server with the longest log]
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", value_parser = filled)]
     id: Option<String>,
 
     #[command(flatten)]

@@ -26,6 +26,7 @@ use quorate_config::{CommandLine, Config, Mode};
 use quorate_http::AutopilotStateJson;
 
 use super::process::Interrupt;
+use super::secrets::ask_for_join_token;
 use super::{DONE, FAILED, Failure, NOT_READY, Out, World};
 use change::Change;
 use essentials::Essentials;
@@ -85,7 +86,8 @@ pub(super) fn command() -> Command {
         .long_about(
             "Install an agent with these flags as a systemd service, and start it. The flags are \
              written to a file in /etc/consul.d, and the files that they name are copied there. \
-             Each run states all flags, and changes only what differs.\n\nExits with 0 if the agent \
+             Each run states all flags, and changes only what differs. With -join-token-file=-, the token comes \
+             from standard input, and at a terminal the command asks for it.\n\nExits with 0 if the agent \
              is ready, or is a server that only waits for its peers; with 2 if it is installed but \
              not ready, or lacks a service in the catalog; and with 1 after an error. If an agent was \
              ready and no longer is, it gets its previous files back.",
@@ -109,6 +111,9 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
         return Err(Failure::new(
             "Error: setup installs a service, so run it with sudo",
         ));
+    }
+    if CommandLine::from_matches(matches).flag("secure_join.token_file") == Some("-") {
+        ask_for_join_token(world)?;
     }
     let mut interrupt = Interrupt::listen()?;
     tokio::select! {

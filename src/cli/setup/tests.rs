@@ -98,7 +98,7 @@ fn credentials_come_from_standard_input_and_go_with_their_role() {
             |change: &Change| matches!(change, Change::Removal(removed) if *removed == path);
         machine.plan(flags).unwrap().changes.iter().any(is_it)
     };
-    machine.refuses(client, "standard input is not a join token");
+    machine.refuses(client, "standard input is empty");
     let secret = ClusterSecret::new().unwrap().reveal();
     machine.write("stdin", &secret);
     assert_eq!(machine.install(server)[0], "cluster.secret");

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, Read as _, Seek as _};
+use std::io::{self, Seek as _};
 use std::path::{Path, PathBuf};
 
 use quorate_api::backups::StoredBackup;
@@ -14,7 +14,6 @@ use quorate_base::types::{bytes, short_list};
 use quorate_config::GossipKey;
 use quorate_http::Client;
 use quorate_providers::Io;
-use quorate_providers::internal::decode_text;
 use quorate_state::{Answer, Query};
 
 use crate::cli::connect::AgentOptions;
@@ -22,13 +21,11 @@ use crate::cli::format::{Format, print_json};
 use crate::cli::progress::Progress;
 use crate::cli::secret_file::Place;
 use crate::cli::table::with_head;
+use crate::cli::values::{as_source, read_secret};
 use crate::cli::{Failure, Out, World};
 
 /// The endpoint at which a server lends its store.
 pub(super) const AT_SERVER: &str = "/v1/operator/backups/stored";
-
-/// A key in base64 is far shorter.
-const KEY_FILE_BYTES_MAX: u64 = 1_024;
 
 /// The backup of a cluster without keys and services is far smaller.
 const EMPTY_BYTES_MAX: u64 = 1 << 20;
@@ -40,9 +37,9 @@ pub(super) struct KeyOptions {
     #[arg(long, value_name = "PATH")]
     secret_file: Option<PathBuf>,
 
-    /// With a URL: a file that holds the servers' `backup.key`
+    /// With a URL: a file that holds the servers' `backup.key`; - is standard input
     #[arg(long, value_name = "PATH")]
-    key_file: Option<PathBuf>,
+    key_file: Option<String>,
 }
 
 impl KeyOptions {
@@ -55,9 +52,7 @@ impl KeyOptions {
             .secret_file
             .clone()
             .map(|file| Place { file }.read(world));
-        let key = self.key_file.as_deref().map(|path| {
-            read_key(path).map_err(|why| Failure::new(format!("Error: {} {why}", path.display())))
-        });
+        let key = self.key_file.as_deref().map(|file| read_key(file, world));
         let (secret, key) = (secret.transpose()?, key.transpose()?);
         let keys = Keys::new(key.as_ref().map(GossipKey::as_bytes), secret.as_ref(), []);
         keys.ok_or_else(|| {
@@ -66,14 +61,12 @@ impl KeyOptions {
     }
 }
 
-fn read_key(path: &Path) -> Result<GossipKey, String> {
-    let mut bytes = Vec::new();
-    let read =
-        File::open(path).and_then(|file| file.take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes));
-    read.map_err(|error| format!("cannot be read: {error}"))?;
-    let text = decode_text(&bytes).map_err(|error| error.to_string())?;
-    GossipKey::parse(&text)
-        .map_err(|_for_gossip| "holds no `backup.key`; for a secret file, give -secret-file".into())
+fn read_key(file: &str, world: &mut World) -> Result<GossipKey, Failure> {
+    GossipKey::parse(&read_secret(&as_source(file), world)?).map_err(|_for_gossip| {
+        Failure::new(format!(
+            "Error: {file} holds no `backup.key`; for a secret file, give -secret-file"
+        ))
+    })
 }
 
 /// The location that an argument names; `None` for a file.

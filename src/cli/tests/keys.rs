@@ -122,7 +122,7 @@ async fn write_reaches_the_agent() {
     for (args, stored) in [
         (&["-cas", index.as_str(), "a/b", "x"][..], "x/0"),
         (&["a/b", "blue"], "blue/0"),
-        (&["/a/b"], "/0"),
+        (&["a/b"], "/0"),
         (&["a/b", &at_file], "from a file/0"),
         (&["a/b", ""], "/0"),
         (&["-base64", "a/b", "Ymx1ZQ=="], "blue/0"),
@@ -160,8 +160,8 @@ async fn failed_put_prints_reason() {
     too_long.as_file().set_len(600_000).unwrap();
     let too_long = format!("@{}", too_long.path().display());
     let refused = "Error! Failed writing data: Unexpected response code: 413 (Request body(600000 \
-                   bytes) too large, max size: 524288 bytes. See https://developer.hashicorp.com/\
-                   docs/agent/config/config-files#kv_max_value_size.)\n";
+                   bytes) too large, max size: 524288 bytes. See the setting \
+                   limits.kv_max_value_size.)\n";
     let unreadable =
         "Error! Failed to read file /nowhere/file: No such file or directory (os error 2)\n";
     let mismatch = "Error! Did not write to a: CAS failed\n";
@@ -195,19 +195,54 @@ async fn deletion_reaches_the_agent() {
         agent.set(key, b"").await;
     }
     let index = format!("-modify-index={}", agent.set("b", b"").await);
-    let unset = run(&agent, &["kv", "delete", "-recurse", ""]).await;
-    assert_eq!((unset.code, agent.keys().await.len()), (1, 5), "{unset:?}");
     for (args, what, left) in [
-        (&["/a"][..], "key: a", 4),
+        (&["a"][..], "key: a", 4),
         (&["-cas", &index, "b"], "key: b", 3),
         (&["-recurse", "c/"], "keys with prefix: c/", 1),
-        (&["-recurse", "/"], "keys with prefix: ", 0),
+        (&["-all"], "all keys", 0),
     ] {
         let args = [&["kv", "delete"], args].concat();
         let stdout = format!("Success! Deleted {what}\n");
         assert_eq!(run(&agent, &args).await, done(&stdout), "{args:?}");
         assert_eq!(agent.keys().await.len(), left, "{args:?}");
     }
+}
+
+#[tokio::test]
+async fn what_an_unset_variable_leaves_changes_nothing() {
+    let agent = DevAgent::start().await;
+    agent.set("app/a", b"old").await;
+    let (before, entries) = (agent.keys().await, r#"[{"key": "a", "value": "bmV3"}]"#);
+    for args in [
+        &["delete", "-recurse"][..],
+        &["delete", "-recurse", ""],
+        &["delete", "-recurse", "-literal", ""],
+        &["delete", "-recurse", "/"],
+        &["delete", "-recurse", "//"],
+        &["delete", "-recurse", "/app"],
+        &["delete", "/app/a"],
+        &["put", "/app/a", "new"],
+        &["import", "-prefix=/app", entries],
+        &["import", "-prefix=", entries],
+    ] {
+        let ran = run(&agent, &[&["kv"], args].concat()).await;
+        assert_ne!(ran.code, 0, "{args:?}");
+        assert_eq!(agent.keys().await, before, "{args:?}");
+    }
+}
+
+#[tokio::test]
+async fn key_with_a_leading_slash_is_imported_exactly_and_stays_reachable() {
+    let agent = DevAgent::start().await;
+    let entries = r#"[{"key": "/a", "value": "b25l"}, {"key": "a", "value": "dHdv"}]"#;
+    let kv = async |args: &[&str]| run(&agent, &[&["kv"], args].concat()).await;
+    assert_eq!(kv(&["import", entries]).await.code, 0);
+    assert_eq!(kv(&["get", "-literal", "/a"]).await, done("one\n"));
+    assert_eq!(kv(&["put", "-literal", "/a", "three"]).await.code, 0);
+    assert_eq!(agent.keys().await, ["/a=three/0", "a=two/0"]);
+    assert_eq!(kv(&["delete", "-literal", "/a"]).await.code, 0);
+    assert_eq!(kv(&["get", "-literal", "/a"]).await.code, 1);
+    assert_eq!(agent.keys().await, ["a=two/0"]);
 }
 
 #[tokio::test]

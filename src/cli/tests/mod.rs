@@ -4,6 +4,7 @@ mod advice;
 mod autopilot;
 mod catalog;
 mod discover;
+mod empty;
 mod flags;
 mod keys;
 mod membership;

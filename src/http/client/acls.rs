@@ -7,7 +7,7 @@ use quorate_base::acl::Secret;
 use quorate_base::types::ErrorKind;
 use reqwest::{Response, StatusCode, Url};
 
-use crate::server::endpoint::SOCKET_RIGHTS;
+use crate::server::endpoint::{MAY_HIDE, SOCKET_RIGHTS};
 
 /// The endpoints below `/v1/` that leave out what the caller may not read, instead of refusing.
 const LISTS: [&str; 11] = [
@@ -39,7 +39,7 @@ pub struct Seen {
     asks_for_token: bool,
     /// The agent said that ACLs hid something.
     pub is_filtered: bool,
-    /// A list was read without a token under default deny. As in Consul, the agent does not tell
+    /// A list was read without a token, whose rules may not cover it. As in Consul, the agent does not tell
     /// such a caller whether it hid anything.
     listed_anonymously: bool,
     /// A request that needs a token was refused.
@@ -98,8 +98,10 @@ pub(super) fn note_response(response: &Response, token: Option<&Secret>, is_list
     let path = response.url().path();
     seen.asks_for_token = path.ends_with("/v1/acl/login") || path.ends_with("/v1/acl/bootstrap");
     seen.is_filtered |= headers.contains_key("x-consul-results-filtered-by-acls");
-    seen.listed_anonymously |=
-        is_list && is_answered && denies && !seen.has_token && socket_rights.is_none();
+    seen.listed_anonymously |= match headers.get(MAY_HIDE) {
+        Some(may_hide) => may_hide == "true",
+        None => is_list && is_answered && denies && !seen.has_token && socket_rights.is_none(),
+    };
     seen.store();
 }
 

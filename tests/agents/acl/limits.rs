@@ -184,9 +184,13 @@ async fn advice_leads_to_no_prefix_but_the_one_that_fills_the_state() {
     .await;
     for words in [&["info", "-why"][..], &["operator", "limits", "show"]] {
         let text = run(&server, words).await;
-        assert!(text.contains("drops a leading slash"), "{text}");
+        assert!(text.contains("needs -literal"), "{text}");
     }
-    run(&server, &["kv", "delete", "-recurse", "//config/"]).await;
+    run(
+        &server,
+        &["kv", "delete", "-recurse", "-literal", "/config/"],
+    )
+    .await;
     let left = get(&server, ROOT, "kv/?keys").await.json();
     assert_eq!(left, json!(["config/0", "config/1"]));
 }
@@ -261,7 +265,7 @@ async fn restore_that_deletes_its_own_token_warns_of_the_quota_only() {
     }
     let file = world.path("backup.snap").display().to_string();
     run(&server, &["snapshot", "save", &file]).await;
-    run(&server, &["kv", "delete", "-recurse", "/"]).await;
+    run(&server, &["kv", "delete", "-all"]).await;
     let rights = json!({"Policies": [{"Name": "global-management"}]});
     let later = send(&server, ROOT, "PUT", "acl/token", &rights)
         .await

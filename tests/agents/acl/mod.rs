@@ -13,6 +13,7 @@ mod queries;
 mod reads;
 mod replay;
 mod strangers;
+mod success;
 mod upgrade;
 
 use serde_json::{Value, json};

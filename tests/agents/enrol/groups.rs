@@ -6,8 +6,10 @@ use super::*;
 /// The line that `admit` has printed, as flags for an agent.
 fn flags_of(output: &str) -> Vec<String> {
     let words = shlex::split(output.lines().nth(1).unwrap()).unwrap();
+    let token = output.lines().find_map(|line| line.strip_prefix("Token "));
+    assert!(!words.concat().contains("quorate-join-"), "{words:?}");
     let flag = |word: &String| match word.as_str() {
-        "-join-token-file=-" => Some(format!("-join-token={}", words[1])),
+        "-join-token-file=-" => Some(format!("-join-token={}", token?.trim())),
         "-resolver" => None,
         _ => word.starts_with('-').then(|| word.clone()),
     };
@@ -15,7 +17,7 @@ fn flags_of(output: &str) -> Vec<String> {
 }
 
 impl Site {
-    async fn admit(&self, words: &[&str]) -> Vec<String> {
+    pub(super) async fn admit(&self, words: &[&str]) -> Vec<String> {
         flags_of(
             &self
                 .run(&[&["secure-join", "admit"], words].concat())
@@ -35,7 +37,7 @@ impl Site {
     }
 
     /// Starts a client with nothing but the printed flags, and these services.
-    fn invited(&self, n: u8, flags: &[String], services: &[&str]) -> Agent {
+    pub(super) fn invited(&self, n: u8, flags: &[String], services: &[&str]) -> Agent {
         let service = |name| format!("-hcl=services {{ name = {name:?} }}");
         let flags: Vec<_> = flags
             .iter()
@@ -52,7 +54,7 @@ impl Site {
         )
     }
 
-    async fn lists_services(&self, wanted: &[&str]) {
+    pub(super) async fn lists_services(&self, wanted: &[&str]) {
         eventually(&format!("the services are {wanted:?}"), || async {
             let services = self.get("catalog/services").await;
             services.as_object()?.keys().eq(wanted).then_some(())

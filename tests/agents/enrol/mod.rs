@@ -17,6 +17,7 @@ mod groups;
 mod keys;
 pub(crate) mod lasting;
 mod life;
+mod members;
 mod mistakes;
 mod names;
 mod pages;
@@ -26,6 +27,7 @@ mod reviews;
 mod rights;
 mod rotation;
 pub(crate) mod secret;
+mod secrets;
 #[cfg(feature = "aws")]
 mod terminated;
 mod tokens;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::secret::{Deployment, FILE, init, page};
+use super::secret::{Deployment, init, page};
 use super::*;
 use crate::support::manual::{SUDO_SOCKET, Shell, Step, steps};
 use crate::support::our_program;
@@ -93,12 +93,8 @@ async fn guides_for_a_running_cluster_print_what_they_show() {
         .shell
         .replacements
         .push(("=web-1", "=n4".to_owned()));
-    let key = deployment
-        .run(&format!("quorate secure-join show gossip-key {FILE}"))
-        .await;
-    deployment.shell.replacements.push(("OLD_KEY", key));
     for (name, heading, count) in [
-        ("acl.md", "Give a program a token", 4),
+        ("acl.md", "Give a program a token", 3),
         ("acl.md", "Why is this denied?", 3),
         ("acl.md", "A token for daily work", 2),
         ("tls.md", "Set it up", 3),

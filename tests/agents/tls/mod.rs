@@ -22,12 +22,17 @@ pub(crate) struct Pki {
 
 impl Pki {
     pub(crate) fn new(world: &World, name: &str) -> Self {
-        let dir = world.path(name);
-        std::fs::create_dir(&dir).unwrap();
-        let pki = Self { dir };
+        let pki = Self::at(world, name);
+        std::fs::create_dir(&pki.dir).unwrap();
         let name = format!("-common-name=CA of {name}");
         assert!(pki.run(&["ca", "create", &name]).status.success());
         pki
+    }
+
+    /// The one that was created with this name.
+    pub(crate) fn at(world: &World, name: &str) -> Self {
+        let dir = world.path(name);
+        Self { dir }
     }
 
     /// Runs `quorate tls` in the directory.
@@ -56,7 +61,7 @@ impl Pki {
         (self.dir.join(certificate), self.dir.join(key))
     }
 
-    fn ca(&self) -> PathBuf {
+    pub(crate) fn ca(&self) -> PathBuf {
         self.dir.join("consul-agent-ca.pem")
     }
 

@@ -41,8 +41,8 @@ impl Signer {
     }
 
     /// Returns a bearer token that also lets the verifier read the user or role from IAM. Calls STS
-    /// to learn its name.
-    pub async fn bearer_with_entity(&self) -> Result<String, Failure> {
+    /// to learn its name. `iam` replaces the partition's endpoint.
+    pub async fn bearer_with_entity(&self, iam: Option<&Url>) -> Result<String, Failure> {
         let sts = self.sts()?;
         let own = super::Signed::from_bearer(&self.bearer(None)?)?;
         let fetcher = Fetcher::new("").map_err(refused)?;
@@ -59,7 +59,7 @@ impl Signer {
             it if it.starts_with("eusc-") => ("iam.eusc-de-east-1.amazonaws.eu", "eusc-de-east-1"),
             _ => ("iam.amazonaws.com", "us-east-1"),
         };
-        let url = format!("https://{host}/");
+        let url = iam.map_or_else(|| format!("https://{host}/"), Url::to_string);
         let headers = self.sign([region, "iam"], &url, Headers::new(), &body);
         let headers = headers.map_err(|_may_quote_a_secret| refused(UNSIGNABLE))?;
         let parts = [
