@@ -121,7 +121,6 @@ impl Reconciler {
             tokio::select! {
                 () = self.next_poll() => {}
                 () = checks.next() => {}
-                () = self.local.newcomers.arrived(), if self.components.tls.takes_tls_only() => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
             }
@@ -172,7 +171,8 @@ impl Reconciler {
         }
     }
 
-    /// Returns when the servers are due for another look, or one has announced that it stops.
+    /// Returns when the servers are due for another look, one has announced that it stops, or a member
+    /// has shown its certificate.
     async fn next_poll(&self) {
         let pause = if self.raft.status().learners().next().is_some() {
             sleep(LEARNER_POLL_INTERVAL)
@@ -182,6 +182,7 @@ impl Reconciler {
         tokio::select! {
             () = pause => {}
             () = self.local.stopping_servers.announced() => {}
+            () = self.local.newcomers.arrived(), if self.components.tls.takes_tls_only() => {}
         }
     }
 
