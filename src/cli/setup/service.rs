@@ -13,6 +13,10 @@ use super::wait::{PATIENCE, POLL_INTERVAL};
 use super::{VARIABLES, is_member};
 use crate::cli::Out;
 
+/// A reload applies these settings, but leaves the agent ready for now. Only a restart shows whether it
+/// can still join.
+const TRIED_BY_A_RESTART: [&str; 3] = ["retry_join", "start_join", "serf_lan_allowed_cidrs"];
+
 pub(super) const NAME: &str = "quorate.service";
 pub(super) const ENABLE: &str = "enable quorate.service, so that it starts at boot";
 
@@ -104,10 +108,8 @@ impl Action {
         if changes(Kind::Program)
             || changes(Kind::Unit)
             || cannot_take_secret
-            || plan
-                .differences()
-                .iter()
-                .any(|setting| !setting.is_reloaded)
+            || (plan.differences().iter())
+                .any(|setting| !setting.is_reloaded || TRIED_BY_A_RESTART.contains(&setting.key))
             || loaded.needs_restart
             || unit.has_old_program()
         {
