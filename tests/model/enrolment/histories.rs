@@ -18,7 +18,7 @@ enum Property {
     NameStaysWithRebootingOwner,
     /// The name of a failed node does not pass to another group, unless the list lacks the node's machine.
     NameStaysInItsGroup,
-    /// Two serving machines can swap their names, at once or one after the other.
+    /// Two serving machines of one group can swap their names, at once or one after the other.
     MachinesCanSwapNames,
     /// A review reports exactly the serving nodes that do not meet their rule.
     NodeOutsideRuleIsReported,
@@ -258,7 +258,12 @@ fn check_state(world: &World) -> Result<(), Property> {
 
 fn check_swap(world: &World) -> Result<(), Property> {
     use Event::{Rename, Run, Stop};
-    let is_ready = |disk: usize| world.serves(disk) && world.disks[disk].token.is_some();
+    let group = world.disks[0].token.map(|group| GROUPS[group]);
+    let is_ready = |disk: usize| {
+        let enrolled_in = world.accepted(disk).and_then(|own| own.method.group());
+        let shown = world.disks[disk].token.map(|group| GROUPS[group]);
+        world.serves(disk) && group.is_some() && [enrolled_in, shown] == [group; 2]
+    };
     let at_once = [
         Stop(0),
         Stop(1),

@@ -67,6 +67,8 @@ fn admit(
     };
     let candidate = Candidate {
         origin,
+        // `histories` covers an owner that has only failed, whose name another rule has to wait for.
+        has_owner_left: true,
         ..candidate(&new.name, &new.public_key, address(0))
     };
     let claim = Claim {
