@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use rand::RngExt as _;
 
 use super::{FAMILY, FaultRun, Later};
+use crate::platform::ACCOUNTS;
 use crate::workload::Load;
 
 /// How many servers, and how many clients, run all programs. Every agent has a service and a session.
@@ -104,7 +105,10 @@ impl FaultRun {
         );
         let ip = self.world.rng.random_bool(0.5).then_some(ip);
         let new = self.launch(role.expect, ip);
-        if self.world.rng.random_bool(0.5) {
+        // A failed node keeps its name against a machine with another identity or kind of proof.
+        let account = |at: usize| Some(self.world.computers[at].proof.instance? % ACCOUNTS.len());
+        let is_same_group = account(old) == account(new);
+        if self.world.rng.random_bool(0.5) && is_same_group {
             self.world.computers[new].role.name = role.name;
             self.world.family(FAMILY).reasons.name_changed_hands(new);
         }
