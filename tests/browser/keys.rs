@@ -18,13 +18,12 @@ async fn every_name_is_created_opened_saved_and_deleted_and_no_other_key_changes
     agent.put("b", b"other").await;
     agent.put("a%2Fb", b"other").await;
     let tab = browser.tab().await;
-    tab.open(&agent.page("dc1/kv/create")).await;
-    tab.enter("input[type=text]", "/a").await;
-    tab.shows("cannot begin with a slash").await;
     for key in [
         "create", "edit", "a/edit", "a//b", "a/../b", "100%", "a b", "a?b#c", "a+b", "é", "a/",
     ] {
         tab.open(&agent.page("dc1/kv/create")).await;
+        tab.enter("input[type=text]", &format!("/{key}")).await;
+        tab.shows("cannot begin with a slash").await;
         tab.enter("input[type=text]", key).await;
         tab.enter("textarea", "one").await;
         tab.click("Create").await;
