@@ -56,6 +56,8 @@ const fn causes(reason: Reason) -> (&'static [Fault], &'static [Fault]) {
         // A client stays with its lost servers until it has found their successor.
         Reason::NoServers => (&[Network, PartialList, OtherCluster], &[Down]),
         Reason::Looking => (&[Network, Throttling, Lookups], &[Down]),
+        // A server's first round of joins lasts until a listed server that drops packets has timed out.
+        Reason::Starting => (&[Network], &[Network]),
         Reason::PortUnreached => (&[Network], &[Down]),
         // Servers also refuse a client whose certificate they cannot verify.
         Reason::ServersSilent => (&[Network, Clock, OtherCluster], &[Down, Clock]),
@@ -121,6 +123,10 @@ impl Reasons {
         let now = story::now();
         // The former holder's name stays taken until a leader has found it dead.
         self.renamed.retain(|at, since| {
+            // The backup may bring that holder back.
+            if conditions.is_recovering {
+                *since = now;
+            }
             let started = view
                 .computer(*at)
                 .and_then(Computer::started)
