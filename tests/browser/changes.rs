@@ -118,7 +118,7 @@ async fn value_that_is_too_large_names_the_setting() {
     tab.enter("input[type=text]", "a").await;
     tab.enter("textarea", &"x".repeat(1025)).await;
     tab.click("Create").await;
-    let words = "1024 bytes. The limit is the setting kv_max_value_size.";
+    let words = "1024 bytes. See the setting limits.kv_max_value_size.";
     result_is(&tab, "bad", words).await;
 }
 

@@ -54,8 +54,6 @@ function classify(error, written) {
   const status = error.cause;
   const text = error instanceof Refused ? error.message : "the agent is not responding.";
   if (status === 403) return { outcome: "refused", text: `not allowed. ${text}`, isDenied: true };
-  // As Consul's does, the message links to Consul's manual for the name of a setting.
-  if (status === 413) return { outcome: "refused", text: text.replace(/See https:\S+#(\w+)\./, "The limit is the setting $1.") };
   if (!written || status < 500 || status === 507) return { outcome: "refused", text };
   // For ACLs, invalid input has the status of a server's failure, so only the agent's words tell.
   const mayBeInvalid = status === 500 && written.startsWith("acl/") && !error.reason && !text.includes("may or may not");
