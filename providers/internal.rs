@@ -7,7 +7,7 @@ pub use crate::common::aws_identity::{AwsCredentials, AwsSource};
 pub use crate::common::error::{chain, root_cause, sources};
 pub use crate::common::grammar::{Broken, KEYS_MAX, Mistake, Pairs, TEXT_BYTES_MAX, is_plain};
 pub use crate::common::instance::{detect_cloud, instance_metadata};
-pub use crate::common::io::tls::ring;
+pub use crate::common::io::tls::cryptography;
 pub use crate::common::io::{
     Clock, Command, Dns, DnsError, Exec, ExecError, FakeClock, FakeDns, FakeExec, FakeFiles, File,
     FileError, Files, Http, HttpError, Identity, Known, Multicast, Output, Question, Record,

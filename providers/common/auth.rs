@@ -5,8 +5,8 @@
 
 use std::time::SystemTime;
 
+use aws_lc_rs::{digest, hmac};
 use data_encoding::HEXLOWER;
-use ring::{digest, hmac};
 
 use crate::common::io::Request;
 

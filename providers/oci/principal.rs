@@ -4,10 +4,11 @@
 //! one difference: that client creates a new key for each session, while this module uses the
 //! certificate's own key. Oracle replaces the certificate several times a day.
 
+use aws_lc_rs::digest;
+use aws_lc_rs::signature::KeyPair as _;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use data_encoding::HEXLOWER;
-use ring::digest;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde::Deserialize;
@@ -58,7 +59,7 @@ pub(super) async fn log_in(
     let body = json!({
         "certificate": BASE64_STANDARD.encode(&certificate),
         "intermediateCertificates": [BASE64_STANDARD.encode(&intermediate)],
-        "publicKey": BASE64_STANDARD.encode(public_key(instance_key.public().as_ref())),
+        "publicKey": BASE64_STANDARD.encode(public_key(instance_key.public_key().as_ref())),
     });
     let signing = server.clone().signed_by(Rsa {
         id,
@@ -133,6 +134,6 @@ mod tests {
         let wanted = rustls::pki_types::SubjectPublicKeyInfoDer::from_pem_slice(include_bytes!(
             "testdata/public.pem"
         ));
-        assert_eq!(public_key(key.public().as_ref()), *wanted.unwrap());
+        assert_eq!(public_key(key.public_key().as_ref()), *wanted.unwrap());
     }
 }

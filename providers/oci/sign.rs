@@ -4,12 +4,12 @@
 
 use std::time::SystemTime;
 
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::rsa::KeyPair;
+use aws_lc_rs::{digest, signature};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use reqwest::header::CONTENT_TYPE;
-use ring::rand::SystemRandom;
-use ring::rsa::KeyPair;
-use ring::{digest, signature};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 
@@ -78,7 +78,7 @@ impl Rsa {
     /// Returns the Base64 signature of `text`. If the system's random number generator fails,
     /// returns an empty string, and Oracle rejects the request.
     fn signature(&self, text: &str) -> String {
-        let mut bytes = vec![0; self.key.public().modulus_len()];
+        let mut bytes = vec![0; self.key.public_modulus_len()];
         let padding = &signature::RSA_PKCS1_SHA256;
         let signed = self
             .key

@@ -1,8 +1,8 @@
 //! Recorded replies in the format of the vendor's documentation.
 
+use aws_lc_rs::signature::{KeyPair as _, RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use ring::signature::{RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey};
 
 use super::sign;
 use crate::common::machine::tests::Network;
@@ -61,7 +61,7 @@ async fn user_key_signs_requests_and_vnics_give_addresses() {
         received[0].target, received[0].headers["host"]
     );
     let key = sign::key(KEY.as_bytes()).unwrap();
-    let public = UnparsedPublicKey::new(&RSA_PKCS1_2048_8192_SHA256, key.public().as_ref());
+    let public = UnparsedPublicKey::new(&RSA_PKCS1_2048_8192_SHA256, key.public_key().as_ref());
     let signature = BASE64_STANDARD.decode(signature).unwrap();
     assert!(public.verify(text.as_bytes(), &signature).is_ok());
     mock.finish();

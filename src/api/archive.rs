@@ -7,12 +7,12 @@
 
 use std::io::{self, BufWriter, Read, Write};
 
+use aws_lc_rs::digest::{Digest, SHA256, digest};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use quorate_base::host::{Counter, Hashed};
 use quorate_state::State;
-use ring::digest::{Digest, SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 const META: &str = "meta.json";

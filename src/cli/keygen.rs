@@ -1,8 +1,8 @@
 //! `keygen`: makes a key for gossip.
 
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ring::rand::{SecureRandom, SystemRandom};
 
 use super::secrets::SecretOutput;
 use super::{Failure, World};

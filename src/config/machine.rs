@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use aws_lc_rs::digest::{SHA512, digest};
 use if_addrs::{IfAddr, get_if_addrs};
 use nix::ifaddrs::getifaddrs;
 use procfs_core::FromRead as _;
 use procfs_core::net::RouteEntries;
 use quorate_base::types::{NodeId, join_with, short_list};
-use ring::digest::{SHA512, digest};
 
 use super::ConfigError;
 use super::template::{self, Flags, Interface, is_in};

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use quorate_api::NodeError;
 use quorate_api::enrolment::Operation;
 use quorate_api::login::Failure;
@@ -22,7 +23,6 @@ use quorate_gossip::members::alive_servers;
 use quorate_raft::{Freshness, Raft};
 use quorate_state::enrolment::{Change, GroupMember, Method, NodeCa};
 use quorate_state::{Applied, Command, EnrolmentCommand};
-use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 

@@ -9,9 +9,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use ring::aead::{AES_128_GCM, AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use ring::digest::{SHA256, digest};
-use ring::rand::{SecureRandom, SystemRandom};
+use aws_lc_rs::aead::{AES_128_GCM, AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
 
 /// The bytes that encryption adds: the nonce in front and the tag at the end.
@@ -85,7 +85,7 @@ impl Key {
         let (len, hashed) = (bytes.len(), digest(&SHA256, bytes));
         let (algorithm, material) = match len {
             16 => (&AES_128_GCM, bytes),
-            // The `ring` crate has no AES-192, so a 24-byte key is hashed to an AES-256 key. The
+            // The `aws-lc-rs` crate has no AES-192, so a 24-byte key is hashed to an AES-256 key. The
             // hash is as strong as the key, and the same on all members.
             24 => (&AES_256_GCM, hashed.as_ref()),
             _ => (&AES_256_GCM, bytes),

@@ -169,11 +169,11 @@ async fn create_container(url: &str) {
     use base64::engine::general_purpose::STANDARD;
     let text =
         "PUT\n\n\n\n\n\n\n\n\n\n\n\nx-ms-version:2023-11-03\n/ours/ours/backups\nrestype:container";
-    let key = ring::hmac::Key::new(
-        ring::hmac::HMAC_SHA256,
+    let key = aws_lc_rs::hmac::Key::new(
+        aws_lc_rs::hmac::HMAC_SHA256,
         &STANDARD.decode(AZURE_KEY).unwrap(),
     );
-    let signature = STANDARD.encode(ring::hmac::sign(&key, text.as_bytes()));
+    let signature = STANDARD.encode(aws_lc_rs::hmac::sign(&key, text.as_bytes()));
     let request = client().put(url).header("x-ms-version", "2023-11-03");
     let request = request.header("authorization", format!("SharedKey ours:{signature}"));
     request.send().await.unwrap().error_for_status().unwrap();

@@ -55,27 +55,24 @@ impl Mode {
     }
 }
 
-/// The cryptography for TLS.
-#[expect(
-    deprecated,
-    reason = "`ring` has no post-quantum key exchange, but the program has no second library for cryptography"
-)]
-pub fn ring() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+/// The cryptography for TLS. It prefers the post-quantum key exchange `X25519MLKEM768`.
+pub fn cryptography() -> CryptoProvider {
+    rustls::crypto::aws_lc_rs::default_provider()
 }
 
 /// The TLS configuration for a route.
 pub(super) fn config(route: &Route, mode: &Mode) -> Result<ClientConfig, HttpError> {
-    let ring = Arc::new(ring());
+    let cryptography = Arc::new(cryptography());
     let roots = match (route.roots_pem.as_deref(), mode) {
         (None, Mode::Plain | Mode::Socket(_)) => RootCertStore::empty(),
         (pem, _) => roots(pem)?,
     };
-    let builder = ClientConfig::builder_with_provider(Arc::clone(&ring))
+    let builder = ClientConfig::builder_with_provider(Arc::clone(&cryptography))
         .with_safe_default_protocol_versions()
         .map_err(|error| wrong("TLS", &error))?;
     let builder = if let Mode::Renamed { host, name } = mode.clone() {
-        let inner = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), ring).build();
+        let inner =
+            WebPkiServerVerifier::builder_with_provider(Arc::new(roots), cryptography).build();
         let inner = inner.map_err(|error| wrong("TLS", &error))?;
         let verifier = Arc::new(RenamingVerifier { inner, host, name });
         builder

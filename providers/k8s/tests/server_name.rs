@@ -14,8 +14,9 @@ use crate::{Environment, FakeClock, FakeDns, FakeFiles, Io, Query, RealHttp, res
 fn acceptor(name: &str) -> (TlsAcceptor, String) {
     let made = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
     let key = made.signing_key.serialize_der().try_into().unwrap();
-    let ring = Arc::new(crate::common::io::tls::ring());
-    let builder = ServerConfig::builder_with_provider(ring).with_safe_default_protocol_versions();
+    let cryptography = Arc::new(crate::common::io::tls::cryptography());
+    let builder =
+        ServerConfig::builder_with_provider(cryptography).with_safe_default_protocol_versions();
     let builder = builder.unwrap().with_no_client_auth();
     let config = builder.with_single_cert(vec![made.cert.der().clone()], key);
     (Arc::new(config.unwrap()).into(), made.cert.pem())

@@ -53,9 +53,8 @@ fn client(roots_pem: Option<&[u8]>) -> reqwest::Client {
     for root in CertificateDer::pem_slice_iter(roots_pem.unwrap_or_default()) {
         roots.add(root.unwrap()).unwrap();
     }
-    #[expect(deprecated, reason = "the providers use `ring` too")]
-    let ring = std::sync::Arc::new(rustls::crypto::ring::default_provider());
-    let tls = rustls::ClientConfig::builder_with_provider(ring)
+    let cryptography = std::sync::Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let tls = rustls::ClientConfig::builder_with_provider(cryptography)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)

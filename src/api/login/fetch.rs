@@ -64,8 +64,8 @@ impl Fetcher {
 
     async fn build(&self) -> Result<Client, Box<dyn Error + Send + Sync>> {
         let roots = self.roots().await;
-        let ring = Arc::new(quorate_base::tls::ring());
-        let tls = ClientConfig::builder_with_provider(ring)
+        let cryptography = Arc::new(quorate_base::tls::cryptography());
+        let tls = ClientConfig::builder_with_provider(cryptography)
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();

@@ -13,12 +13,12 @@ use std::io::{self, Write};
 
 use aead_stream::{NewStream as _, Nonce, StreamBE32, StreamPrimitive as _};
 use aes_gcm::Aes256Gcm;
+use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
+use aws_lc_rs::hmac;
 use data_encoding::HEXLOWER;
 use quorate_base::tls::ClusterSecret;
 use quorate_base::types::ClusterId;
 use quorate_gossip::Key;
-use ring::hkdf::{HKDF_SHA256, Salt};
-use ring::hmac;
 use serde::{Deserialize, Serialize};
 
 use crate::Position;

@@ -129,7 +129,8 @@ pub enum Obstacle {
 impl Plan {
     /// Changes with everything that the operator has agreed to.
     pub fn digest(&self) -> String {
-        let hash = ring::digest::digest(&ring::digest::SHA256, format!("{self:?}").as_bytes());
+        let hash =
+            aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, format!("{self:?}").as_bytes());
         let mut text = data_encoding::HEXLOWER.encode(hash.as_ref());
         text.truncate(6);
         text

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
+use aws_lc_rs::digest::{Context, SHA256};
 use ecow::EcoString;
-use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 
 use super::{ANONYMOUS_ID, DENIED, Level, Resource, Rule};

@@ -4,8 +4,8 @@
 //! along with a read. A pass is no secret: it counts only from a server with a certificate, and it
 //! never grants more than reading the catalog.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use data_encoding::BASE64;
-use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use super::{ApiCaller, Grant, Level, Resource, Rule, Secret};

@@ -9,7 +9,7 @@
 use std::io;
 use std::path::Path;
 
-use ring::digest::{Context, Digest, SHA256, SHA256_OUTPUT_LEN};
+use aws_lc_rs::digest::{Context, Digest, SHA256, SHA256_OUTPUT_LEN};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::io::{self, Read, Write};
 
+use aws_lc_rs::digest::{Context, Digest, SHA256};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use ring::digest::{Context, Digest, SHA256};
 use tokio::sync::mpsc;
 
 /// Computes the SHA-256 of the bytes that are read or written through it.

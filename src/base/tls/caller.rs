@@ -32,7 +32,7 @@ impl Caller {
     /// # Errors
     /// The first file that cannot be used, or an invalid server name.
     pub fn config(&self) -> Result<ClientConfig, TlsError> {
-        let builder = ClientConfig::builder_with_provider(Arc::new(crate::tls::ring()))
+        let builder = ClientConfig::builder_with_provider(Arc::new(crate::tls::cryptography()))
             .with_safe_default_protocol_versions()
             .map_err(|_none| TlsError::Missing("this build supports no TLS version"))?
             .dangerous()

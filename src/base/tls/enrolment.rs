@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 use rustls::client::Resumption;
 use rustls::{ClientConfig, ConnectionCommon, version};
 
@@ -66,7 +66,7 @@ impl Tls {
     }
 
     async fn open_channel(&self, verifier: Verifier, stream: Stream) -> Result<Channel, Fault> {
-        let mut config = ClientConfig::builder_with_provider(Arc::new(crate::tls::ring()))
+        let mut config = ClientConfig::builder_with_provider(Arc::new(crate::tls::cryptography()))
             .with_protocol_versions(&[&version::TLS13])
             .map_err(|error| failed(&error.to_string()))?
             .dangerous()

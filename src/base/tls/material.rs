@@ -189,7 +189,7 @@ impl Material {
         let roots = files::root_store(&cas, &settings.ca_file.clone().unwrap_or_default())?;
         let loader = Loader {
             settings: &settings,
-            provider: Arc::new(crate::tls::ring()),
+            provider: Arc::new(crate::tls::cryptography()),
             roots: (!cas.is_empty()).then(|| Arc::new(roots)),
         };
         let is_mutual = settings.verify_incoming && inputs.own().is_some();

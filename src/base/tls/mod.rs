@@ -2,7 +2,7 @@
 //! between agents. [`Caller`] holds the TLS settings for connecting to an API or a service.
 //!
 //! The `rpc` module opens the connections. The `config` module supplies the settings, which have
-//! the same names as in Consul. All cryptography comes from the `ring` crate.
+//! the same names as in Consul. All cryptography comes from the `aws-lc-rs` crate.
 //!
 //! A certificate for the name `server.<datacenter>.consul` authorizes an agent to act as a server.
 //! Agents check for that name rather than for the peer's address, because addresses change.
@@ -29,7 +29,7 @@ mod successors;
 mod verify;
 
 pub use caller::Caller;
-pub use crypto::{new_key, ring};
+pub use crypto::{cryptography, new_key};
 pub use enrolment::{Channel, sha256};
 pub use error::TlsError;
 pub use expiry::Expiry;

@@ -16,7 +16,7 @@ pub(super) enum Verifier {
     ///
     /// The handshake's signature is not verified either. It would only prove that the server holds
     /// the key of a certificate that anyone could have made, and verifying it fails for version 1
-    /// certificates and for keys that `ring` does not support.
+    /// certificates and for keys that `aws-lc-rs` does not support.
     AnyCertificate,
     /// Accepts any valid certificate signed by one of these CAs, without checking its host name.
     /// This corresponds to Consul's `verify_outgoing` without `verify_server_hostname`.
@@ -127,7 +127,7 @@ pub fn verify_chain(
 }
 
 fn algorithms() -> WebPkiSupportedAlgorithms {
-    crate::tls::ring().signature_verification_algorithms
+    crate::tls::cryptography().signature_verification_algorithms
 }
 
 pub(super) const fn is_out_of_date(error: &Error) -> bool {

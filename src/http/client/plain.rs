@@ -13,9 +13,9 @@ use rustls::{ClientConfig, RootCertStore};
 /// # Errors
 /// This build lacks the necessary cryptography. No input can cause this error.
 pub fn plain_http() -> Result<ClientConfig, rustls::Error> {
-    let ring = Arc::new(quorate_base::tls::ring());
+    let cryptography = Arc::new(quorate_base::tls::cryptography());
     let builder =
-        ClientConfig::builder_with_provider(ring).with_safe_default_protocol_versions()?;
+        ClientConfig::builder_with_provider(cryptography).with_safe_default_protocol_versions()?;
     let nobody = RootCertStore::empty();
     Ok(builder.with_root_certificates(nobody).with_no_client_auth())
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_api::ReplicationStatus;
@@ -11,7 +12,6 @@ use quorate_base::acl::{
 };
 use quorate_base::types::{Loose, LooseError, duration, is_blank, is_same_field};
 use quorate_state::acl::Scope;
-use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value, json};
 use time::format_description::well_known::Rfc3339;
 use time::{OffsetDateTime, UtcOffset};

@@ -7,6 +7,7 @@
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::{
@@ -16,7 +17,6 @@ use axum::http::{HeaderValue, Method, Response, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_config::UiConfig;
-use ring::digest::{SHA256, digest};
 
 use super::server::reply::{Refusal, Reply};
 

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use quorate_base::acl::{Kind, Object};
 use quorate_base::types::{ClusterId, encode_exact};
-use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use super::{Acls, Offer, Pull, Scope};

@@ -356,7 +356,7 @@ impl Replacement {
     /// Frees the name of a record, which stays under a name that is made from its key. So its machine
     /// can still be revoked, or stays revoked.
     pub fn freeing(old: &Record) -> Option<Self> {
-        let digest = ring::digest::digest(&ring::digest::SHA256, &old.public_key);
+        let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &old.public_key);
         let suffix = data_encoding::HEXLOWER.encode(digest.as_ref().get(..4)?);
         let mark = if old.is_revoked { REVOKED } else { FORMER };
         let name = freed_prefix(old.name.as_str(), mark) + &suffix;

@@ -10,10 +10,10 @@ use std::fmt::Write as _;
 use std::mem::discriminant;
 use std::num::NonZeroU32;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use quorate_base::acl::{AuthMethod, Body, DefaultPolicy, Kind, NodeRights, Object};
 use quorate_base::types::{ClusterId, Coordinate, EventId, Health, Loose, NodeId, SessionId};
 use quorate_formats::{pin_lines, samples};
-use ring::digest::{Context, SHA256};
 use serde_json::json;
 
 use crate::acl::tests::{id, policy, token};

@@ -2,9 +2,9 @@
 
 use std::io::Read as _;
 
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::{Value, json};
 
 use super::{ROOT, Token, acl, get, put, send, server};
@@ -186,15 +186,9 @@ async fn objects_are_updated_listed_and_deleted() {
 
 /// Returns a public key, and a JWT for the subject that is signed with its private key.
 pub(crate) fn sign(subject: &str) -> (String, String) {
-    let (key, random) = (
-        quorate_base::tls::new_key().unwrap(),
-        ring::rand::SystemRandom::new(),
-    );
-    let signer = EcdsaKeyPair::from_pkcs8(
-        &ECDSA_P256_SHA256_FIXED_SIGNING,
-        &key.serialize_der(),
-        &random,
-    );
+    let key = quorate_base::tls::new_key().unwrap();
+    let random = aws_lc_rs::rand::SystemRandom::new();
+    let signer = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &key.serialize_der());
     let parts = [
         json!({"alg": "ES256"}),
         json!({"sub": subject, "nbf": 1, "exp": u32::MAX}),

@@ -21,7 +21,7 @@ const APPLICATION: &str = "33333333-aaaa-4aaa-8aaa-333333333333";
 const OBJECT: &str = "44444444-aaaa-4aaa-8aaa-444444444444";
 const CLIENT: &str = "55555555-aaaa-4aaa-8aaa-555555555555";
 const OTHER: &str = "66666666-aaaa-4aaa-8aaa-666666666666";
-/// Azure signs with RSA, for which `ring` cannot generate a key.
+/// Azure signs with RSA, for which `aws-lc-rs` cannot generate a key.
 const RSA_KEY: &str = include_str!("../../../providers/oci/testdata/key.pem");
 
 fn der(tag: u8, parts: &[&[u8]]) -> Vec<u8> {

@@ -35,10 +35,10 @@ mod verified_https;
 
 use std::path::PathBuf;
 
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::{Value, json};
 
 use crate::agents::tls::{Pki, flag};
@@ -177,7 +177,7 @@ impl Signer {
         let parts = [json!({"alg": "ES256"}), claims].map(|part| BASE64.encode(part.to_string()));
         let (message, random) = (parts.join("."), SystemRandom::new());
         let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
-        let key = EcdsaKeyPair::from_pkcs8(algorithm, self.0.serialized_der(), &random).unwrap();
+        let key = EcdsaKeyPair::from_pkcs8(algorithm, self.0.serialized_der()).unwrap();
         let signature = key.sign(&random, message.as_bytes()).unwrap();
         format!("{message}.{}", BASE64.encode(signature))
     }

@@ -172,8 +172,8 @@ async fn self_signed_certificate_among_the_system_roots_is_trusted_by_checks() {
     let key = quorate_base::tls::new_key().unwrap();
     let cert = params.self_signed(&key).unwrap();
     let key = rustls::pki_types::PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let ring = quorate_base::tls::ring().into();
-    let config = rustls::ServerConfig::builder_with_provider(ring)
+    let cryptography = quorate_base::tls::cryptography().into();
+    let config = rustls::ServerConfig::builder_with_provider(cryptography)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

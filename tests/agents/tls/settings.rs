@@ -83,7 +83,7 @@ async fn tls_min_version_applies_to_each_port_unless_overridden() {
     roots
         .add(CertificateDer::from_pem_file(pki.ca()).unwrap())
         .unwrap();
-    let provider = Arc::new(quorate_base::tls::ring());
+    let provider = Arc::new(quorate_base::tls::cryptography());
     let old = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS12])
         .unwrap();

@@ -1,18 +1,18 @@
-//! Lets `jsonwebtoken` verify signatures with `ring`, which TLS uses already.
+//! Lets `jsonwebtoken` verify signatures with `aws-lc-rs`, which TLS uses already.
 //!
 //! Only algorithms with public keys are connected, so a public key can never serve as an HMAC
 //! secret.
 
+use aws_lc_rs::signature::{
+    self as schemes, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
+    VerificationAlgorithm,
+};
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::signature::{self, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
-use ring::signature::{
-    self as schemes, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
-    VerificationAlgorithm,
-};
 
-static RING: CryptoProvider = CryptoProvider {
+static AWS_LC: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(ErrorKind::InvalidAlgorithm.into()),
     verifier_factory,
     key_utils: KeyUtils::new_unimplemented(),
@@ -21,7 +21,7 @@ static RING: CryptoProvider = CryptoProvider {
 /// Installs the provider, unless a program that embeds the agent has its own.
 pub(super) fn install() {
     if CryptoProvider::try_get_default().is_none() {
-        let _installed_meanwhile = RING.install_default();
+        let _installed_meanwhile = AWS_LC.install_default();
     }
 }
 
@@ -36,12 +36,12 @@ fn verifier_factory(
     if key.family() != algorithm.family() {
         return Err(ErrorKind::InvalidKeyFormat.into());
     }
-    Ok(Box::new(Ring(*algorithm, key.clone())))
+    Ok(Box::new(PublicKey(*algorithm, key.clone())))
 }
 
-struct Ring(Algorithm, DecodingKey);
+struct PublicKey(Algorithm, DecodingKey);
 
-impl Ring {
+impl PublicKey {
     fn rsa(&self) -> Option<&'static RsaParameters> {
         Some(match self.0 {
             Algorithm::RS256 => &schemes::RSA_PKCS1_2048_8192_SHA256,
@@ -64,14 +64,14 @@ impl Ring {
     }
 }
 
-impl Verifier<Vec<u8>> for Ring {
+impl Verifier<Vec<u8>> for PublicKey {
     fn verify(&self, msg: &[u8], signature: &Vec<u8>) -> Result<(), signature::Error> {
         let verdict = match self.1.kind() {
             DecodingKeyKind::SecretOrDer(key) => self
                 .scheme()
                 .map(|scheme| UnparsedPublicKey::new(scheme, key).verify(msg, signature)),
             DecodingKeyKind::RsaModulusExponent { n, e } => self.rsa().map(|scheme| {
-                // Some issuers publish the modulus with a sign byte, which `ring` rejects.
+                // Some issuers publish the modulus with a sign byte, which `aws-lc-rs` rejects.
                 let (n, e) = (n.strip_prefix(&[0]).unwrap_or(n), e.as_slice());
                 RsaPublicKeyComponents { n, e }.verify(scheme, msg, signature)
             }),
@@ -82,7 +82,7 @@ impl Verifier<Vec<u8>> for Ring {
     }
 }
 
-impl JwtVerifier for Ring {
+impl JwtVerifier for PublicKey {
     fn algorithm(&self) -> Algorithm {
         self.0
     }

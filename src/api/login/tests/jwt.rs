@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 
 use super::*;
 
@@ -20,7 +20,7 @@ impl Issuer {
     fn sign(&self, header: &Value, payload: &Value) -> String {
         let (message, random) = (message(header, payload), SystemRandom::new());
         let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
-        let key = EcdsaKeyPair::from_pkcs8(algorithm, self.0.serialized_der(), &random).unwrap();
+        let key = EcdsaKeyPair::from_pkcs8(algorithm, self.0.serialized_der()).unwrap();
         let signature = key.sign(&random, message.as_bytes()).unwrap();
         format!("{message}.{}", BASE64.encode(signature))
     }
@@ -141,8 +141,8 @@ async fn unconfigured_key_or_algorithm_is_rejected() {
     assert_refused(verifier.verify(&unsigned, None).await, "not a signed JWT");
 
     let message = message(&json!({"alg": "HS256"}), &payload);
-    let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, issuer.0.public_key_raw());
-    let tag = BASE64.encode(ring::hmac::sign(&key, message.as_bytes()));
+    let key = aws_lc_rs::hmac::Key::new(aws_lc_rs::hmac::HMAC_SHA256, issuer.0.public_key_raw());
+    let tag = BASE64.encode(aws_lc_rs::hmac::sign(&key, message.as_bytes()));
     assert_refused(
         verifier.verify(&format!("{message}.{tag}"), None).await,
         "HS256",

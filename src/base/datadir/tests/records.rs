@@ -86,7 +86,7 @@ fn corrupt_record_error_names_file() {
         assert!(error.to_string().contains(path.to_str().unwrap()));
     }
     let value = &good[33..];
-    let sum = ring::digest::digest(&ring::digest::SHA256, &[&[2], value].concat());
+    let sum = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &[&[2], value].concat());
     fs::write(&path, [&[2], sum.as_ref(), value].concat()).unwrap();
     let error = open.load::<String>("x").unwrap_err();
     assert!(matches!(error, DataDirError::Newer { format: 2, .. }));

@@ -19,11 +19,11 @@ async fn skip_verify_accepts_a_version_1_certificate() {
     let version = cert.windows(5).position(|it| it == [0xa0, 3, 2, 1, 2]);
     cert[version.unwrap() + 4] = 0;
     let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-    let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
+    let key = rustls::crypto::aws_lc_rs::sign::any_supported_type(&key).unwrap();
     let identity = Arc::new(CertifiedKey::new(vec![cert.into()], key));
     for version in [&TLS12, &TLS13] {
-        let ring = Arc::new(quorate_base::tls::ring());
-        let config = rustls::ServerConfig::builder_with_provider(ring)
+        let cryptography = Arc::new(quorate_base::tls::cryptography());
+        let config = rustls::ServerConfig::builder_with_provider(cryptography)
             .with_protocol_versions(&[version])
             .unwrap()
             .with_no_client_auth()
@@ -60,8 +60,8 @@ async fn self_signed_certificate_is_rejected_in_plain_words() {
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     let key = quorate_base::tls::new_key().unwrap();
     let cert = params.self_signed(&key).unwrap().der().clone();
-    let ring = Arc::new(quorate_base::tls::ring());
-    let config = rustls::ServerConfig::builder_with_provider(ring)
+    let cryptography = Arc::new(quorate_base::tls::cryptography());
+    let config = rustls::ServerConfig::builder_with_provider(cryptography)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

@@ -13,6 +13,7 @@ use std::io::Read as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use aws_lc_rs::digest;
 use quorate_autojoin::autopilot::majorities_meet;
 use quorate_autojoin::bootstrap::MEMBERS_MAX;
 use quorate_base::datadir::{DataDir, DataDirError, failed};
@@ -21,7 +22,6 @@ use quorate_base::types::{ClusterId, RaftId, join_with};
 use quorate_providers::internal::decode_text;
 use quorate_raft::Peer;
 use quorate_raft::offline::{Stored, StoredPeer, Upto};
-use ring::digest;
 use serde::Deserialize;
 
 use super::{Intent, RecoverError, Stopped, backup, describe};
