@@ -13,33 +13,45 @@
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
+#[path = "../credentials/access/mod.rs"]
 mod access;
+#[path = "../formation/address.rs"]
 mod address;
 mod catalog;
 mod cloud;
 mod components;
 mod error;
+#[path = "../formation/join/mod.rs"]
 mod join;
 mod leader;
 mod lifecycle;
 mod listeners;
+#[path = "../cluster/machine.rs"]
 mod machine;
+#[path = "../cluster/membership/mod.rs"]
 mod membership;
 mod node;
+#[path = "../cluster/peers/mod.rs"]
 mod peers;
 pub mod preflight;
+#[path = "../recovery/succession.rs"]
 mod restore;
+#[path = "../cluster/route/mod.rs"]
 mod route;
 mod server;
 mod settings;
 mod shutdown;
 mod statsd;
+#[path = "../health/status/mod.rs"]
 mod status;
+#[path = "../cluster/tasks/mod.rs"]
 mod tasks;
 #[cfg(test)]
 mod tests;
+#[path = "../health/warnings/mod.rs"]
 mod warnings;
 mod watches;
+#[path = "../health/why/mod.rs"]
 mod why;
 
 pub use address::Cards;

@@ -1,5 +1,6 @@
 //! Startup errors and exit reasons of an agent.
 
+#[path = "../../recovery/disk/error.rs"]
 pub(crate) mod recover;
 
 use std::net::SocketAddr;

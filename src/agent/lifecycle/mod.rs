@@ -1,11 +1,16 @@
 //! Starts an agent, runs it as a process, and stops it.
 
+#[path = "../../credentials/enrolled/mod.rs"]
 mod enrolled;
+#[path = "../../cluster/startup/gossip.rs"]
 mod gossip;
 pub(super) mod internals;
+#[path = "../../credentials/replica_link.rs"]
 mod replica_link;
 pub(super) mod run;
+#[path = "../../credentials/secret/mod.rs"]
 pub(super) mod secret;
+#[path = "../../formation/server/open.rs"]
 mod server;
 mod spawn;
 pub(super) mod start;

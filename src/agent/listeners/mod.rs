@@ -2,4 +2,5 @@
 
 pub(crate) mod dns;
 pub(crate) mod http;
+#[path = "../../cluster/server_port.rs"]
 pub(crate) mod server_port;

@@ -2,9 +2,12 @@
 
 pub(crate) mod coordinate;
 pub(crate) mod embedded;
+#[path = "../../cluster/route/download.rs"]
 mod snapshot;
 mod stats;
+#[path = "../../recovery/backups/api.rs"]
 mod store;
+#[path = "../../formation/wan.rs"]
 mod wan;
 
 use std::collections::BTreeSet;

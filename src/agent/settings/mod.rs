@@ -7,6 +7,7 @@ pub(crate) mod auto_reload;
 pub(crate) mod changed_files;
 pub(crate) mod moving;
 pub(crate) mod outcome;
+#[path = "../../credentials/secret/history.rs"]
 pub(crate) mod secret_history;
 
 use std::sync::Arc;

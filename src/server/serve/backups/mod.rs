@@ -1,13 +1,19 @@
 //! The leader's scheduled backups (ADR 62). They run beside its other work, so a slow or dead store
 //! delays nothing else.
 
+#[path = "../../../recovery/backups/follower.rs"]
 mod follower;
 pub(super) mod last_voter;
+#[path = "../../../recovery/backups/prune.rs"]
 mod prune;
+#[path = "../../../recovery/backups/revocations.rs"]
 mod revocations;
+#[path = "../../../recovery/backups/schedule.rs"]
 mod schedule;
 mod status;
+#[path = "../../../recovery/backups/successions.rs"]
 pub mod successions;
+#[path = "../../../recovery/backups/upload.rs"]
 pub mod upload;
 
 pub use status::BackupStatus;

@@ -4,16 +4,26 @@
 //! An agent that drops a cluster restarts itself, so that no member list, cache or blocking query
 //! of that cluster remains. Its services are on disk.
 
+#[path = "restore/advice.rs"]
 mod advice;
+#[path = "restore/at_bootstrap.rs"]
 pub(crate) mod at_bootstrap;
+#[path = "restore/clients.rs"]
 mod clients;
+#[path = "restore/cloud/mod.rs"]
 mod cloud;
 mod command;
+#[path = "restore/hold.rs"]
 pub(crate) mod hold;
+#[path = "restore/member.rs"]
 mod member;
+#[path = "restore/observe.rs"]
 mod observe;
+#[path = "restore/partners.rs"]
 mod partners;
+#[path = "restore/role.rs"]
 mod role;
+#[path = "restore/uninitialised.rs"]
 mod uninitialised;
 
 use std::collections::BTreeSet;

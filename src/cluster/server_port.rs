@@ -1,6 +1,7 @@
 //! The entrance of the server port. It checks where a request comes from and what it is for, and
 //! then passes it to the dispatcher in `serve/dispatch.rs`, or forwards it to the leader.
 
+#[path = "../agent/listeners/server_port/inbound.rs"]
 mod inbound;
 
 use std::net::IpAddr;

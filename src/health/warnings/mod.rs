@@ -4,6 +4,7 @@
 //! One loop evaluates what the agent knows already, and never waits. A probe that waits for another
 //! machine or a disk runs beside it.
 
+#[path = "../../credentials/warnings.rs"]
 pub(crate) mod acl;
 pub(crate) mod clocks;
 mod disk;
