@@ -29,9 +29,10 @@ pub mod cli;
 /// # }
 /// ```
 pub mod agent {
-    pub use quorate_agent::{Agent, AgentError, Api, End, Node};
+    pub use quorate_agent::{Agent, AgentError, Api, Node};
     pub use quorate_api::NodeError;
     pub use quorate_base::types::Member;
+    pub use quorate_cluster::End;
 }
 
 /// Loads an agent's configuration from defaults, files and flags.

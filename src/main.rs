@@ -14,7 +14,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const EXIT_DEADLINE: Duration = Duration::from_secs(5);
 
 fn main() -> io::Result<ExitCode> {
-    let runtime = quorate_agent::runtime_builder().build()?;
+    let runtime = quorate_cluster::tasks::runtime::runtime_builder().build()?;
     let args = std::env::args_os().collect();
     let code = runtime.block_on(async { run(args, World::of_process()).await });
     runtime.shutdown_timeout(EXIT_DEADLINE);

@@ -13,13 +13,14 @@ use quorate_base::definition::{Seen, WatchDefinition, Watched};
 use quorate_base::host::lock;
 use quorate_base::log::{debug, warn};
 use quorate_base::types::{Loose, Warning, WarningCode, short_list};
+use quorate_config::Config;
+use quorate_credentials::access::Access;
 use quorate_http::Api;
 use quorate_services::{run_handler, shell};
 use serde_json::Value;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-
-use crate::components::Components;
 
 /// Backoff after a failed query, multiplied by the number of consecutive failures.
 const BACKOFF_STEP: Duration = Duration::from_secs(5);
@@ -51,10 +52,14 @@ impl FailedWatches {
 
 /// Runs the watches of the current settings, and restarts them if a reload changes any. A reload
 /// also restarts those that fail. Never returns.
-pub(crate) async fn run(api: Api, components: Arc<Components>) {
-    let (mut settings, warnings) = (components.settings.watch(), &components.why.warnings);
+pub(crate) async fn run(
+    api: Api,
+    access: Access,
+    mut settings: watch::Receiver<Arc<Config>>,
+    warnings: Warnings,
+) {
     let failed = Arc::new(FailedWatches {
-        warnings: warnings.clone(),
+        warnings,
         errors: Mutex::default(),
     });
     let mut blocks: Vec<Value> = Vec::new();
@@ -79,9 +84,14 @@ pub(crate) async fn run(api: Api, components: Arc<Components>) {
             if let Some(Ok(watch)) = read
                 && let Entry::Vacant(free) = running.entry(number)
             {
-                let (components, failed) = (Arc::clone(&components), Arc::clone(&failed));
                 let task = free.insert(JoinSet::new());
-                task.spawn(follow(api.clone(), components, watch, number, failed));
+                task.spawn(follow(
+                    api.clone(),
+                    access.clone(),
+                    watch,
+                    number,
+                    Arc::clone(&failed),
+                ));
             }
         }
         blocks = wanted;
@@ -95,7 +105,7 @@ pub(crate) async fn run(api: Api, components: Arc<Components>) {
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 async fn follow(
     api: Api,
-    components: Arc<Components>,
+    access: Access,
     watch: WatchDefinition,
     number: usize,
     failed: Arc<FailedWatches>,
@@ -130,12 +140,11 @@ async fn follow(
         if let Some(news) = &news {
             handler_error = call_handler(&watch, index, news).await.err();
         }
-        let error =
-            if is_empty && is_hidden(&components, &watch.watched, watch.token.expose()).await {
-                Some("it has no token that may read its service")
-            } else {
-                handler_error.as_deref()
-            };
+        let error = if is_empty && is_hidden(&access, &watch.watched, watch.token.expose()).await {
+            Some("it has no token that may read its service")
+        } else {
+            handler_error.as_deref()
+        };
         failed.set(number, error);
         if news.is_none() {
             sleep(seen.pause(asked, began.elapsed())).await;
@@ -144,11 +153,10 @@ async fn follow(
 }
 
 /// Whether ACLs hide the service of a watch. Its answer is then an empty list, and no error.
-async fn is_hidden(components: &Components, watched: &Watched, token: &str) -> bool {
+async fn is_hidden(access: &Access, watched: &Watched, token: &str) -> bool {
     if watched.service.is_empty() {
         return false;
     }
-    let access = &components.access;
     let caller = access.identify(&ApiCaller::with_token(token));
     let rights = access.authorizer(caller, Resolution::Quick).await;
     rights.is_ok_and(|rights| !rights.allows(Resource::Service, Level::Read, &watched.service))

@@ -8,6 +8,23 @@ pub use quorate_backup::recovery::{Choice, Source};
 use quorate_base::types::RaftId;
 use serde::{Deserialize, Serialize};
 
+use crate::node::{Chunks, Pending};
+
+/// An agent's backups and recovery, as the operator's commands use them.
+pub trait Recovery: Send + Sync {
+    /// Plans a recovery on this server, and with the plan's `digest` carries it out.
+    fn recover(&self, choice: Choice, digest: Option<String>) -> Pending<'_, RecoveryReport>;
+
+    /// Lists the backups in this server's store.
+    fn stored_backups(&self) -> Pending<'_, Vec<StoredBackup>>;
+
+    /// Decrypts one of them.
+    fn read_backup(&self, url: String) -> Pending<'_, Chunks>;
+
+    /// Tells operators that a snapshot from this time has been restored through this agent.
+    fn show_restore(&self, taken_ms: Option<u64>);
+}
+
 /// The body of `/v1/operator/raft/recover`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]

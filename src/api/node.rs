@@ -24,7 +24,7 @@ use quorate_state::{Answer, Applied, Command, Query, SessionEntry};
 use serde::{Deserialize, Serialize};
 
 use super::audit::AgentChange;
-use super::backups::{self, Choice, RecoveryReport, StoredBackup};
+use super::backups;
 use super::fleet::FleetOverview;
 use super::wan::Wan;
 use super::{AccessControl, ApiCaller, Outcome, Reading, Select, Workers, enrolment, limits};
@@ -274,6 +274,10 @@ pub trait Node: Send + Sync + 'static {
 
     fn wan(&self) -> &dyn Wan;
 
+    fn recovery(&self) -> &dyn backups::Recovery;
+
+    fn health(&self) -> &dyn Health;
+
     /// The threads for large work.
     fn workers(&self) -> &Workers;
 
@@ -364,19 +368,10 @@ pub trait Node: Send + Sync + 'static {
     /// Tells a server about a change, for its audit log. The caller has been identified already.
     fn audit(&self, caller: ApiCaller, change: AgentChange) -> Pending<'_, ()>;
 
-    /// Tells operators that a snapshot from this time has been restored through this agent.
-    fn show_restore(&self, taken_ms: Option<u64>);
-
     /// Reports the leader's scheduled backups.
     fn backups(&self) -> Pending<'_, backups::Report>;
 
-    /// Lists the backups in this server's store.
-    fn stored_backups(&self) -> Pending<'_, Vec<StoredBackup>>;
-
-    /// Decrypts one of them.
-    fn read_backup(&self, url: String) -> Pending<'_, Chunks>;
-
-    /// Adds one, and returns its URL.
+    /// Adds a backup to this server's store, and returns its URL.
     fn save_backup(&self) -> Pending<'_, String>;
 
     /// This agent's network coordinate; `None` if coordinates are disabled.
@@ -384,13 +379,6 @@ pub trait Node: Send + Sync + 'static {
 
     /// The services and checks of this agent.
     fn services(&self) -> &Services;
-
-    /// Reports whether this agent is ready to serve, and if not, why. Does not block.
-    fn why(&self) -> Report;
-
-    /// Completes when the result of [`Self::why`] may have changed. Fields that merely count elapsed
-    /// time do not trigger this.
-    fn why_changed(&self) -> BoxFuture<'static, ()>;
 
     /// Collects every server's readiness report, sorted by name. Servers are queried concurrently,
     /// with a timeout of one second.
@@ -405,9 +393,16 @@ pub trait Node: Send + Sync + 'static {
     /// The host's clock in milliseconds since 1970.
     fn now_ms(&self) -> u64;
 
-    /// Plans a recovery on this server, and with the plan's `digest` carries it out.
-    fn recover(&self, choice: Choice, digest: Option<String>) -> Pending<'_, RecoveryReport>;
-
     /// Withdraws this server from a stuck attempt to bootstrap a cluster.
     fn abandon_founding(&self) -> Pending<'_, Abandoned>;
+}
+
+/// Whether an agent is ready to serve, and if not, why.
+pub trait Health: Send + Sync {
+    /// Reports whether this agent is ready to serve, and if not, why. Does not block.
+    fn why(&self) -> Report;
+
+    /// Completes when the result of [`Self::why`] may have changed. Fields that merely count elapsed
+    /// time do not trigger this.
+    fn why_changed(&self) -> BoxFuture<'static, ()>;
 }

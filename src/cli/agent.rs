@@ -1,11 +1,12 @@
 //! `agent`: runs an agent until it receives a signal or stops by itself.
 
 use clap::ArgMatches;
-use quorate_agent::{Reloader, as_client, await_address, await_interfaces, report_failed_start};
+use quorate_agent::{Reloader, await_address, await_interfaces, report_failed_start};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{is_disk_full, raise_descriptor_limit};
 use quorate_base::telemetry::{self, Format, Outputs};
 use quorate_base::types::{chain, join_with};
+use quorate_cluster::tasks::runtime::as_client;
 use quorate_config::{
     self as config, Config, ConfigError, ConfigErrors, Mode, ProofKind, Unchecked,
 };

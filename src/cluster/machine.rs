@@ -14,15 +14,15 @@ use quorate_providers::{MachineId, Place};
 
 /// Where this agent runs, from its cloud and its settings.
 #[derive(Debug)]
-pub(crate) struct Location {
-    pub(crate) place: Place,
-    pub(crate) locality: Option<Locality>,
+pub struct Location {
+    pub place: Place,
+    pub locality: Option<Locality>,
     /// The entries for the node's metadata.
-    pub(crate) meta: BTreeMap<String, String>,
+    pub meta: BTreeMap<String, String>,
 }
 
 impl Location {
-    pub(crate) fn new(config: &CloudConfig, cloud: &str, place: Place) -> Self {
+    pub fn new(config: &CloudConfig, cloud: &str, place: Place) -> Self {
         let region = config
             .region
             .clone()
@@ -54,30 +54,30 @@ impl Location {
 
 /// What the agent knows about its own machine.
 #[derive(Debug)]
-pub(crate) struct OwnMachine {
-    pub(crate) location: ArcSwap<Location>,
-    pub(crate) is_ending: AtomicBool,
+pub struct OwnMachine {
+    pub location: ArcSwap<Location>,
+    pub is_ending: AtomicBool,
 }
 
 impl OwnMachine {
-    pub(crate) fn new(config: &CloudConfig) -> Self {
+    pub fn new(config: &CloudConfig) -> Self {
         Self {
             location: ArcSwap::from_pointee(Location::new(config, "", Place::default())),
             is_ending: AtomicBool::new(false),
         }
     }
 
-    pub(crate) fn location(&self) -> Arc<Location> {
+    pub fn location(&self) -> Arc<Location> {
         self.location.load_full()
     }
 
     /// Its id is empty while it is unknown.
-    pub(crate) fn id(&self) -> MachineId {
+    pub fn id(&self) -> MachineId {
         self.location().place.machine.clone()
     }
 
     /// Whether the machine ends soon, so that the agent should leave even if it is told to stop.
-    pub(crate) fn is_ending(&self) -> bool {
+    pub fn is_ending(&self) -> bool {
         self.is_ending.load(Ordering::Relaxed)
     }
 }

@@ -1,9 +1,6 @@
 //! The entrance of the server port. It checks where a request comes from and what it is for, and
 //! then passes it to the dispatcher in `serve/dispatch.rs`, or forwards it to the leader.
 
-#[path = "../agent/listeners/server_port/inbound.rs"]
-mod inbound;
-
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -11,34 +8,60 @@ use bytes::Bytes;
 use ecow::{EcoString, eco_format};
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
+use quorate_api::node::{Consistency, NodeError};
 use quorate_api::{ApiCaller, Edit, ErrorKind};
 use quorate_base::acl::Pass;
 use quorate_base::log::info;
-use quorate_base::tls::Fault;
-use quorate_base::types::{Member, MemberStatus, encoded_len};
+use quorate_base::tls::{Fault, Tls};
+use quorate_base::types::{Datacenter, Member, MemberStatus, encoded_len};
+use quorate_gossip::Gossip;
 use quorate_gossip::members::alive_servers;
-use quorate_http::{Consistency, NodeError};
-use quorate_server::protocol::generations::Generations;
 use quorate_server::protocol::table::{Class, Right};
 use quorate_server::protocol::upgrade::check_sender;
 use quorate_server::protocol::wan::{Target, WanRequest};
 use quorate_server::protocol::{self, Envelope, Request, Response};
-use quorate_server::rpc::{Caller, Certified, Dispatch, Lane, Refusal, Reply, Work};
+use quorate_server::rpc::{Caller, Certified, Dispatch, Lane, Listener, Refusal, Reply, Work};
+use quorate_server::serve::handlers::{Connection, Handlers};
 use quorate_server::serve::limits::write_turn;
 use quorate_server::serve::local::Local;
 use quorate_state::Command;
 
-use self::inbound::Inbound;
-use crate::components::{Components, ServerComponents};
+use crate::Cluster;
 use crate::route::Router;
 use crate::tasks::runtime;
 
 /// The server port of one server.
 #[derive(Debug)]
-pub(crate) struct ServerPort {
-    pub(crate) components: Arc<Components>,
-    pub(crate) server: ServerComponents,
-    pub(crate) generations: Generations,
+pub struct ServerPort {
+    cluster: Cluster,
+    local: Local,
+    tls: Tls,
+    datacenter: Datacenter,
+    /// They refer to the cluster, so the port owns them, and they end with it.
+    handlers: Handlers,
+}
+
+/// Serves the server port until the agent stops. Does nothing on a client.
+pub fn serve(cluster: &Cluster, listener: Listener, tls: Tls, handlers: Handlers) {
+    let Some(local) = cluster.local() else { return };
+    let port = ServerPort {
+        cluster: cluster.clone(),
+        local: local.clone(),
+        tls,
+        datacenter: cluster.gossip.own().datacenter,
+        handlers,
+    };
+    let listener = listener.with_enrolments(Arc::new(local.clone()));
+    let stopping = cluster.tasks.stopping().cancelled_owned();
+    cluster
+        .tasks
+        .spawn_to_end("rpc", listener.serve(Arc::new(port), stopping));
+}
+
+/// Whether the caller is a server in gossip, and has a server's certificate if those are used.
+pub fn is_server(gossip: &Gossip, caller: &Caller) -> bool {
+    let is_caller = |member: &Member| member.info.node_id == caller.remote.party.node_id;
+    caller.may_be_server && gossip.servers().iter().any(is_caller)
 }
 
 impl ServerPort {
@@ -61,10 +84,12 @@ impl ServerPort {
             return Ok(failure(NodeError::of_kind(ErrorKind::Denied, why)));
         }
         if row.class == Class::Direct {
-            let connection = Inbound { port: self, caller };
             return Ok(reply(async move {
-                let local = &connection.port.server.local;
-                local.answer(Some(&connection), &user, &request).await
+                let connection = Connection {
+                    sender: &caller,
+                    handlers: &self.handlers,
+                };
+                self.local.answer(Some(connection), &user, &request).await
             }));
         }
         // After a partition heals, TCP may deliver a write that a killed process sent long ago.
@@ -74,16 +99,16 @@ impl ServerPort {
             return Err(Refusal::new("a later process has this node's id"));
         }
         if envelope.is_last_hop {
-            self.components.peers.table(|table, _| table.note_request());
+            self.cluster.peers.table(|table, _| table.note_request());
         }
         user.origin = Some(self.origin(&caller, user.origin.take()));
         let waiting = request.is_blocking_read().then(|| {
-            let workers = self.components.router.workers().for_caller(&user);
+            let workers = self.cluster.router.workers().for_caller(&user);
             workers.reserve_wait(encoded_len(&request), request.is_refresh())
         });
         Ok(match waiting.transpose() {
             Ok(room) => {
-                let served = serve(self, user, envelope.is_last_hop, request);
+                let served = answer(self, user, envelope.is_last_hop, request);
                 reply(served.inspect(move |_| drop(room)))
             }
             Err(error) => failure(error),
@@ -94,7 +119,7 @@ impl ServerPort {
     /// another node's name.
     fn origin(&self, caller: &Caller, forwarded: Option<EcoString>) -> EcoString {
         let party = &caller.remote.party;
-        let is_own = party.datacenter == self.components.config.datacenter;
+        let is_own = party.datacenter == self.datacenter;
         let node = forwarded.filter(|_| caller.may_be_server || !is_own);
         let node = node.unwrap_or_else(|| party.name.as_str().into());
         if is_own {
@@ -110,10 +135,10 @@ impl ServerPort {
         let check = |member: Option<&Member>| {
             member.map_or(Ok(()), |member| check_sender(member, party.generation))
         };
-        if party.datacenter == self.components.config.datacenter {
-            return check(self.components.gossip.roster().get(party.node_id));
+        if party.datacenter == self.datacenter {
+            return check(self.cluster.gossip.roster().get(party.node_id));
         }
-        match (request, self.components.router.datacenters()) {
+        match (request, self.cluster.router.datacenters()) {
             (Request::Wan(WanRequest::Hello(_)), _) | (_, None) => Ok(()),
             (_, Some(wan)) => wan.table(|table| {
                 let mut servers = table.live_servers(&party.datacenter);
@@ -129,7 +154,7 @@ impl ServerPort {
             member.status == MemberStatus::Alive
                 && (1..member.info.generation).contains(&party.generation)
         };
-        let roster = self.components.gossip.roster();
+        let roster = self.cluster.gossip.roster();
         roster.get(party.node_id).is_some_and(is_later)
     }
 
@@ -143,19 +168,18 @@ impl ServerPort {
         (target, mut user, mut envelope): (Option<Target>, ApiCaller, Envelope),
     ) -> Result<Reply, Refusal> {
         let from = &caller.remote.party.datacenter;
-        let wan = self.components.router.datacenters();
-        let is_proven =
-            caller.certified == Certified::Server || self.components.tls.lets_plain_be_server();
+        let wan = self.cluster.router.datacenters();
+        let is_proven = caller.certified == Certified::Server || self.tls.lets_plain_be_server();
         if let (Request::Wan(WanRequest::Hello(hello)), Some(wan)) = (&envelope.request, wan) {
             let greeting = wan.greet(hello, is_proven && hello.claim.name == *from);
             return Ok(reply(ready(Response::Greeting(Box::new(greeting)))));
         }
-        let own = &self.components.config.datacenter;
+        let own = &self.datacenter;
         let is_own = from == own;
         let Some(target) = target else {
             if is_own {
-                user.is_server =
-                    (user.is_server || is_probe(&user, &envelope)) && self.is_server(&caller);
+                user.is_server = (user.is_server || is_probe(&user, &envelope))
+                    && is_server(&self.cluster.gossip, &caller);
                 return self.start(caller, user, envelope);
             }
             let why = format!("this server is in the datacenter {own}, not in {from}");
@@ -200,18 +224,12 @@ impl ServerPort {
                 | Request::PullAcls(_)
                 | Request::AskPrimary(_)
         );
-        needs_leader && self.server.raft.contact().leader.is_none()
-    }
-
-    /// Whether the caller is a server in gossip, and has a server's certificate if those are used.
-    fn is_server(&self, caller: &Caller) -> bool {
-        let is_it = |member: &Member| member.info.node_id == caller.remote.party.node_id;
-        caller.may_be_server && self.components.gossip.servers().iter().any(is_it)
+        needs_leader && self.local.raft().contact().leader.is_none()
     }
 
     /// Whether the caller is a server in the raft configuration.
     fn is_peer(&self, caller: &Caller) -> bool {
-        let peers = self.server.raft.status().peers;
+        let peers = self.local.raft().status().peers;
         caller.may_be_server
             && peers
                 .iter()
@@ -220,11 +238,11 @@ impl ServerPort {
 
     /// Refuses a caller whose address is not admitted. A certificate stands in for a private address.
     fn check_address(&self, caller: &Caller, request: &Request) -> Result<(), Refusal> {
-        let Components { gossip, tls, .. } = &*self.components;
+        let gossip = &self.cluster.gossip;
         let ip = caller.remote.addr.ip().to_canonical();
-        let is_own = caller.remote.party.datacenter == self.components.config.datacenter;
-        let is_known = || tls.takes_tls_only() || gossip.has_member_at(ip);
-        let (is_admitted, setting) = match self.components.router.datacenters() {
+        let is_own = caller.remote.party.datacenter == self.datacenter;
+        let is_known = || self.tls.takes_tls_only() || gossip.has_member_at(ip);
+        let (is_admitted, setting) = match self.cluster.router.datacenters() {
             Some(wan) if !is_own => (wan.admits(ip, request), "serf_wan_allowed_cidrs"),
             _ => (
                 gossip.trust().admits(ip, is_known),
@@ -246,8 +264,8 @@ impl ServerPort {
         if caller.may_be_server {
             return Ok(());
         }
-        let fault = Fault::NotServer(self.components.tls.server_name());
-        self.components.tls.note(caller.remote.addr, true, &fault);
+        let fault = Fault::NotServer(self.tls.server_name());
+        self.tls.note(caller.remote.addr, true, &fault);
         Err(Refusal::new(fault.as_refusal()))
     }
 }
@@ -283,8 +301,8 @@ impl Dispatch for ServerPort {
 
     fn servers(&self) -> Vec<(String, IpAddr)> {
         // A new server is only in gossip, and after a restart raft knows the others first.
-        let members = self.components.gossip.servers();
-        let peers = self.server.raft.status().peers;
+        let members = self.cluster.gossip.servers();
+        let peers = self.local.raft().status().peers;
         let in_gossip = alive_servers(&members)
             .map(|(member, role)| (member.info.name.to_string(), role.rpc_addr.ip()));
         let in_raft = peers
@@ -299,14 +317,15 @@ impl Dispatch for ServerPort {
     clippy::manual_async_fn,
     reason = "an `async fn` would hold a second copy of the request"
 )]
-fn serve(
+fn answer(
     port: Arc<ServerPort>,
     user: ApiCaller,
     is_last_hop: bool,
     request: Request,
 ) -> impl Future<Output = Response> {
     async move {
-        let (router, local) = (&port.components.router, &port.server.local);
+        let router = &port.cluster.router;
+        let local = &port.local;
         let workers = router.workers().for_caller(&user);
         let due = tokio::time::Instant::now() + request.wait();
         let mut response = if is_last_hop {

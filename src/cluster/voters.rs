@@ -2,17 +2,21 @@
 
 use std::time::Duration;
 
-use quorate_autojoin::autopilot::{Peer as AutopilotPeer, Server, Zones};
+use quorate_autojoin::autopilot::{Candidate, Outlook, Peer as AutopilotPeer, Server, Zones};
 use quorate_base::types::Member;
+use quorate_gossip::Gossip;
+use quorate_gossip::members::alive_servers;
 use quorate_raft::{Raft, Status};
+use quorate_server::serve::local::Local;
+use quorate_server::serve::stopping::draining_servers;
 
 /// A peer that responded to raft within this time (about ten heartbeats) counts as alive,
 /// regardless of its gossip status.
-pub(crate) const ANSWERING: Duration = Duration::from_secs(2);
+pub const ANSWERING: Duration = Duration::from_secs(2);
 
 /// The zones of the servers in the raft configuration, from the entry `tag` of their nodes' metadata.
 /// So every leader decides alike, whatever its own settings. With an empty tag, none has a zone.
-pub(crate) fn zones(raft: &Raft, tag: &str) -> Zones {
+pub fn zones(raft: &Raft, tag: &str) -> Zones {
     let state = raft.shared_state();
     let zone = |entry: &quorate_raft::PeerStatus| {
         Some((
@@ -26,7 +30,7 @@ pub(crate) fn zones(raft: &Raft, tag: &str) -> Zones {
 }
 
 /// The servers of the member list.
-pub(crate) fn servers(members: &[Member]) -> Vec<Server> {
+pub fn servers(members: &[Member]) -> Vec<Server> {
     members.iter().filter_map(as_server).collect()
 }
 
@@ -43,7 +47,7 @@ fn as_server(member: &Member) -> Option<Server> {
 }
 
 /// The raft configuration in the form that autopilot uses.
-pub(crate) fn peers(status: &Status) -> Vec<AutopilotPeer> {
+pub fn peers(status: &Status) -> Vec<AutopilotPeer> {
     let answers = |ago: Option<Duration>| ago.is_some_and(|ago| ago <= ANSWERING);
     let peers = status.peers.iter();
     peers
@@ -57,4 +61,29 @@ pub(crate) fn peers(status: &Status) -> Vec<AutopilotPeer> {
             last_answer: entry.last_answer,
         })
         .collect()
+}
+
+/// The other voters, and how long each is expected to run.
+pub fn other_voters(local: &Local, gossip: &Gossip) -> Vec<Candidate> {
+    let raft = local.raft();
+    let status = raft.status();
+    let members = gossip.servers();
+    let draining = draining_servers(raft);
+    let stopping = local.stopping_servers.ids(&members);
+    let candidate = |peer: AutopilotPeer| {
+        let is_alive = alive_servers(&members).any(|(_, role)| role.raft_id == peer.raft_id);
+        let outlook = if !is_alive {
+            Outlook::Gone
+        } else if stopping.contains(&peer.raft_id) {
+            Outlook::Stops
+        } else if draining.contains(&peer.raft_id) {
+            Outlook::Drains
+        } else {
+            Outlook::Stays
+        };
+        Candidate { peer, outlook }
+    };
+    let mut voters = peers(&status);
+    voters.retain(|peer| peer.is_voter && peer.raft_id != status.id);
+    voters.into_iter().map(candidate).collect()
 }

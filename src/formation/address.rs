@@ -9,11 +9,11 @@ use ipnet::IpNet;
 use quorate_autojoin::address::{Assigned, Choice, Interfaces, JoinAddress, LocalAddress, Machine};
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::Real;
+use quorate_cluster::membership::cluster_id::{Membership, is_member};
 use quorate_config::Config;
 
 use crate::join::Sources;
 use crate::join::lookup::Lookup;
-use crate::membership::cluster_id::{Membership, is_member};
 
 const RECORD: &str = "address";
 /// Routes are asked for one by one, and a source may list thousands of clients.
@@ -55,25 +55,25 @@ impl Cards for Real {
 }
 
 /// The machine's addresses, without the floating ones.
-pub(crate) fn local_addresses() -> Vec<LocalAddress> {
+pub fn local_addresses() -> Vec<LocalAddress> {
     Real.interfaces().fixed()
 }
 
 /// The prefix length with which an interface of this machine has `ip`; `None` if none has it.
-pub(crate) fn prefix_of(ip: IpAddr) -> Option<u8> {
+pub fn prefix_of(ip: IpAddr) -> Option<u8> {
     let mut networks = Real.interfaces().0.into_iter().map(|own| own.net);
     Some(networks.find(|net| net.addr() == ip)?.prefix_len())
 }
 
 /// The address that the agent has picked before, if it is a member of a cluster.
-pub(crate) fn kept(config: &Config) -> Option<LocalAddress> {
+pub fn kept(config: &Config) -> Option<LocalAddress> {
     let dir = config.data_dir.as_deref()?;
     DataDir::peek(dir, RECORD).filter(|_| config.picks_address && is_member(dir))
 }
 
 /// Stores the picked address. A member whose interface is missing still remembers that interface,
 /// because it may only be late.
-pub(crate) fn store(dir: &DataDir, ip: IpAddr) -> Result<(), DataDirError> {
+pub fn store(dir: &DataDir, ip: IpAddr) -> Result<(), DataDirError> {
     let all = local_addresses();
     let Some(own) = all.iter().find(|own| own.ip == ip && !ip.is_loopback()) else {
         return Ok(());
@@ -88,7 +88,7 @@ pub(crate) fn store(dir: &DataDir, ip: IpAddr) -> Result<(), DataDirError> {
     dir.store(RECORD, own)
 }
 
-pub(crate) fn machine(config: &Config, sources: &Sources, interfaces: &Interfaces) -> Machine {
+pub fn machine(config: &Config, sources: &Sources, interfaces: &Interfaces) -> Machine {
     let mut addresses = interfaces.fixed();
     // 0.0.0.0 stands for both families.
     addresses.retain(|own| config.bind_addr.is_ipv4() || own.ip.is_ipv6());
@@ -103,7 +103,7 @@ pub(crate) fn machine(config: &Config, sources: &Sources, interfaces: &Interface
 }
 
 /// Chooses an address, and asks the join sources only if the choice depends on them.
-pub(crate) async fn choose(
+pub async fn choose(
     machine: &Machine,
     sources: &Sources,
     lookup: &Lookup,

@@ -1,31 +1,55 @@
 //! Connects the handlers to a server's table of datacenters, or on a client to the servers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate_api::node::Pending;
 use quorate_api::wan::{FailedOver, Failover, Wan, translate_instance};
+use quorate_api::warnings::Warnings;
 use quorate_api::{ApiCaller, NodeError};
 use quorate_autojoin::peers::datacenters::Listed;
 use quorate_base::types::Member;
+use quorate_cluster::Cluster;
+use quorate_cluster::peers::datacenters::Datacenters;
+use quorate_cluster::route::warn_of_rate;
+use quorate_config::Config;
 use quorate_gossip::members::alive_servers;
 use quorate_server::protocol::call;
 
-use crate::access::warn_of_rate;
-use crate::components::Components;
+use crate::Formation;
+use crate::join::lookup::Lookup;
 use crate::join::lookup::wan::server_port;
-use crate::peers::datacenters::Datacenters;
+use crate::manual_join::resolve_address;
 
-impl Components {
+/// The linked datacenters, as the API sees them.
+#[derive(Debug)]
+pub struct WanLinks {
+    cluster: Cluster,
+    lookup: Lookup,
+    config: Arc<Config>,
+    warnings: Warnings,
+}
+
+impl WanLinks {
+    pub fn new(formation: &Formation, config: Arc<Config>, warnings: Warnings) -> Self {
+        Self {
+            cluster: formation.cluster.clone(),
+            lookup: formation.lookup.clone(),
+            config,
+            warnings,
+        }
+    }
+
     fn table(&self) -> Result<&Datacenters, NodeError> {
         let text = "Must be a server to link datacenters over the WAN";
-        let table = self.router.datacenters();
+        let table = self.cluster.router.datacenters();
         table.ok_or_else(|| NodeError::Failed(text.to_owned()))
     }
 
     async fn join_datacenter(&self, text: &str) -> Result<(), NodeError> {
         let table = self.table()?;
-        let (address, found) = self.resolve_join_address(text).await?;
+        let (address, found) = resolve_address(&self.lookup, text).await?;
         let mut joined = Err(NodeError::Failed(format!("{text} has no address")));
         for addr in found {
             let alias = address
@@ -43,10 +67,10 @@ impl Components {
 
     /// Lists the datacenters. A client without a live server lists only its own.
     async fn listed(&self) -> Result<Vec<Listed>, NodeError> {
-        let members = self.gossip.servers();
-        let is_asked = self.is_server() || alive_servers(&members).next().is_some();
+        let members = self.cluster.gossip.servers();
+        let is_asked = self.cluster.is_server() || alive_servers(&members).next().is_some();
         if is_asked {
-            return self.router.ask(call::datacenters()).await;
+            return self.cluster.router.ask(call::datacenters()).await;
         }
         Ok(vec![Listed {
             name: self.config.datacenter.clone(),
@@ -56,7 +80,7 @@ impl Components {
     }
 }
 
-impl Wan for Components {
+impl Wan for WanLinks {
     fn translates(&self) -> bool {
         self.config.wan.translates
     }
@@ -66,7 +90,7 @@ impl Wan for Components {
     }
 
     fn servers(&self) -> Vec<Member> {
-        let listed = self.router.datacenters().map(Datacenters::listed);
+        let listed = self.cluster.router.datacenters().map(Datacenters::listed);
         let listed = listed.into_iter().flatten();
         listed.flat_map(|datacenter| datacenter.servers).collect()
     }
@@ -82,8 +106,8 @@ impl Wan for Components {
     fn fail_over(&self, caller: ApiCaller, failover: Failover) -> Pending<'_, FailedOver> {
         async move {
             let call = call::fail_over(failover);
-            let outcome = self.router.ask_for(caller.clone(), call).await;
-            warn_of_rate(&self.why.warnings, &caller, &outcome);
+            let outcome = self.cluster.router.ask_for(caller.clone(), call).await;
+            warn_of_rate(&self.warnings, &caller, &outcome);
             let mut found = outcome?;
             if self.translates() && found.datacenter.as_ref() != Some(&self.config.datacenter) {
                 found.instances.iter_mut().for_each(translate_instance);

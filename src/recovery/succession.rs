@@ -4,28 +4,6 @@
 //! An agent that drops a cluster restarts itself, so that no member list, cache or blocking query
 //! of that cluster remains. Its services are on disk.
 
-#[path = "restore/advice.rs"]
-mod advice;
-#[path = "restore/at_bootstrap.rs"]
-pub(crate) mod at_bootstrap;
-#[path = "restore/clients.rs"]
-mod clients;
-#[path = "restore/cloud/mod.rs"]
-mod cloud;
-mod command;
-#[path = "restore/hold.rs"]
-pub(crate) mod hold;
-#[path = "restore/member.rs"]
-mod member;
-#[path = "restore/observe.rs"]
-mod observe;
-#[path = "restore/partners.rs"]
-mod partners;
-#[path = "restore/role.rs"]
-mod role;
-#[path = "restore/uninitialised.rs"]
-mod uninitialised;
-
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,10 +11,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, ReplacementDecision, consider};
-use quorate_base::datadir::{DataDirError, PeerAddress};
+use quorate_base::datadir::{DataDir, DataDirError, PeerAddress};
 use quorate_base::host::sleep_to_tick;
 use quorate_base::log::warn;
-use quorate_base::types::{ClusterId, FleetInterval, Member, Reason, chain};
+use quorate_base::types::{ClusterId, FleetInterval, Member, chain};
+use quorate_cluster::membership::{cluster_id, conflicts};
+use quorate_cluster::{Cluster, End};
+use quorate_enrol::Joiner;
+use quorate_formation::bootstrap::BootstrapDriver;
 use quorate_gossip::ConflictKind;
 use quorate_gossip::members::{alive_servers, other_servers};
 use quorate_server::protocol::call;
@@ -44,10 +26,7 @@ use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::components::Components;
-use crate::error::End;
-use crate::membership::evidence::Evidence;
-use crate::membership::{cluster_id, conflicts};
+use crate::server::ServerRecovery;
 
 /// How often an agent that does not serve looks for a successor.
 const POLL_INTERVAL: FleetInterval = FleetInterval {
@@ -55,36 +34,43 @@ const POLL_INTERVAL: FleetInterval = FleetInterval {
     per_second: 500,
 };
 /// How often a server that serves compares its record with those of the other servers.
-const SHARE_INTERVAL: Duration = Duration::from_secs(5);
-const TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const SHARE_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 /// Longer than an election. A client looks for its leader twice, this far apart, before it leaves. A
 /// server that has no leader for this long counts as a survivor.
-const ELECTION: Duration = Duration::from_secs(3);
+pub(crate) const ELECTION: Duration = Duration::from_secs(3);
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(components: Arc<Components>, evidence: watch::Receiver<Evidence>) {
+pub(crate) async fn run(
+    successions: Successions,
+    server: Option<Arc<ServerRecovery>>,
+    is_ready: watch::Receiver<bool>,
+) {
+    let cluster = &successions.cluster;
     // Until then, a client may not know the servers of its own cluster.
-    conflicts::sources_tried(evidence).await;
+    conflicts::sources_tried(cluster.evidence.clone()).await;
+    let is_ready = || *is_ready.borrow();
     loop {
-        let is_ready = || components.why.readiness().reason == Reason::Ready;
         if is_ready() {
             sleep_to_tick(SHARE_INTERVAL).await;
         } else {
-            let fleet = components
-                .raft()
-                .map_or_else(|| components.peers.fleet(), |_| 0);
             let jitter = rand::random_range(0.75..=1.0);
-            sleep(POLL_INTERVAL.at(fleet).mul_f64(jitter)).await;
+            sleep(
+                POLL_INTERVAL
+                    .at(cluster.clients_sharing_budget())
+                    .mul_f64(jitter),
+            )
+            .await;
         }
-        components.resume_succession().await;
         let mut done = Ok(());
-        if let Some(raft) = components.raft() {
-            done = components.ask_own_servers().await.map(drop);
-            done = done.and(Box::pin(components.follow_successor(raft)).await);
+        if let Some(server) = &server {
+            server.resume_succession().await;
+            done = successions.ask_own_servers().await.map(drop);
+            done = done.and(Box::pin(server.follow_successor()).await);
         }
-        if !is_ready() && (!components.is_server() || components.membership.cluster().is_none()) {
-            done = done.and(components.ask_other_cluster().await);
+        if !is_ready() && (server.is_none() || cluster.membership.cluster().is_none()) {
+            done = done.and(successions.ask_other_cluster().await);
         }
         if let Err(error) = done {
             warn!(target: "agent", error = %chain(&error), "cannot record a succession, will retry");
@@ -93,47 +79,61 @@ pub(crate) async fn run(components: Arc<Components>, evidence: watch::Receiver<E
     }
 }
 
-impl Components {
-    async fn record(&self, more: Predecessors) -> Result<(), DataDirError> {
-        let before = self.membership.predecessors();
+/// One agent's record of the clusters that its own has replaced, and its search for a successor.
+#[derive(Debug, Clone)]
+pub(crate) struct Successions {
+    pub(crate) cluster: Cluster,
+    pub(crate) dir: DataDir,
+    /// Set on a client that gets its certificate from the servers.
+    pub(crate) joiner: Option<Arc<Joiner>>,
+    /// `None` on a client.
+    pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,
+}
+
+impl Successions {
+    pub(crate) async fn record(&self, more: Predecessors) -> Result<(), DataDirError> {
+        let before = self.cluster.membership.predecessors();
         if before.merged(&more) == before {
             return Ok(());
         }
-        self.membership.add_predecessors(more).await?;
-        let all = self.membership.predecessors();
+        self.cluster.membership.add_predecessors(more).await?;
+        let all = self.cluster.membership.predecessors();
         warn!(target: "agent", detail = %all, "recorded the clusters that were replaced");
         let has_new_cluster = all.len() > before.len();
-        self.gossip.set_predecessors(all);
-        if self.membership.cluster().is_none() && has_new_cluster {
+        self.cluster.gossip.set_predecessors(all);
+        if self.cluster.membership.cluster().is_none() && has_new_cluster {
             self.restart_ignoring(&BTreeSet::new()).await?;
         }
         Ok(())
     }
 
     /// Restarts a blank agent with an empty member list, which the clients of `strays` stay out of.
-    async fn restart_ignoring(&self, strays: &BTreeSet<ClusterId>) -> Result<(), DataDirError> {
-        let all = &self.membership.strays | strays;
+    pub(crate) async fn restart_ignoring(
+        &self,
+        strays: &BTreeSet<ClusterId>,
+    ) -> Result<(), DataDirError> {
+        let all = &self.cluster.membership.strays | strays;
         if !all.is_empty() {
             let stored = self
                 .dir
                 .work(move |dir| dir.store(cluster_id::STRAYS, &all));
             stored.await?;
         }
-        let _already_ending = self.end.try_send(End::Restart);
+        self.cluster.tasks.end_agent(End::Restart);
         Ok(())
     }
 
     /// Takes over the records of the servers in the member list. Returns whether one that is in a
     /// cluster has answered.
-    async fn ask_own_servers(&self) -> Result<bool, DataDirError> {
-        let members = self.gossip.servers();
-        let servers = other_servers(&members, self.gossip.own().node_id);
+    pub(crate) async fn ask_own_servers(&self) -> Result<bool, DataDirError> {
+        let members = self.cluster.gossip.servers();
+        let servers = other_servers(&members, self.cluster.gossip.own().node_id);
         let addresses = servers.filter_map(|server| Some(server.info.server()?.rpc_addr));
-        let asked =
-            addresses.map(|addr| call::predecessors().send(self.router.pool(), addr, TIMEOUT));
+        let asked = addresses
+            .map(|addr| call::predecessors().send(self.cluster.router.pool(), addr, TIMEOUT));
         let offers = join_all(asked).await;
-        let held = self.membership.predecessors().held();
-        if let Some((wan, held)) = self.router.datacenters().zip(held)
+        let held = self.cluster.membership.predecessors().held();
+        if let Some((wan, held)) = self.cluster.router.datacenters().zip(held)
             && offers.iter().all(Result::is_ok)
             && offers
                 .iter()
@@ -144,7 +144,7 @@ impl Components {
         }
         let answered = offers.iter().flatten().any(|offer| offer.cluster.is_some());
         for offer in offers.into_iter().flatten() {
-            let known = self.membership.predecessors();
+            let known = self.cluster.membership.predecessors();
             if known.merged(&offer.predecessors) != known {
                 self.take(&offer, Vec::new()).await?;
             }
@@ -156,8 +156,8 @@ impl Components {
     /// The first step needs the gossip key, and the second a server's certificate.
     async fn ask_other_cluster(&self) -> Result<(), DataDirError> {
         // Two statements: gossip publishes conflicts under its lock, which `own` takes too.
-        let seen = self.gossip.conflicts().borrow().clone();
-        let own = self.gossip.own();
+        let seen = self.cluster.gossip.conflicts().borrow().clone();
+        let own = self.cluster.gossip.own();
         let conflicts = seen.iter().map(|seen| &seen.conflict);
         let others = conflicts
             .filter(|conflict| {
@@ -171,14 +171,14 @@ impl Components {
         let Some(addr) = others.choose(&mut rand::rng()) else {
             return Ok(());
         };
-        let Some((claimed, servers)) = self.gossip.lineage(addr).await else {
+        let Some((claimed, servers)) = self.cluster.gossip.lineage(addr).await else {
             return Ok(());
         };
         let server = servers.iter().choose(&mut rand::rng());
         let (Some((_, _, addr)), true) = (server, claimed.concerns(&self.follower().await)) else {
             return Ok(());
         };
-        let pool = self.router.pool().without_cluster();
+        let pool = self.cluster.router.pool().without_cluster();
         let Ok(offer) = call::predecessors().send(&pool, *addr, TIMEOUT).await else {
             let addresses = servers.iter().map(|(_, _, addr)| *addr);
             self.enrol_at_successor(addresses.collect()).await;
@@ -191,7 +191,7 @@ impl Components {
     /// Lets an enrolled client get a certificate that the successor accepts. The next round then
     /// gets the offer.
     async fn enrol_at_successor(&self, servers: Vec<SocketAddr>) {
-        let (Some(joiner), Some(own)) = (&self.joiner, self.membership.cluster()) else {
+        let (Some(joiner), Some(own)) = (&self.joiner, self.cluster.membership.cluster()) else {
             return;
         };
         let before = self.led().await;
@@ -212,7 +212,10 @@ impl Components {
             ReplacementDecision::Follow(next) => next,
         };
         let predecessors = offer.predecessors.clone();
-        self.membership.add_predecessors(predecessors).await?;
+        self.cluster
+            .membership
+            .add_predecessors(predecessors)
+            .await?;
         let stored = self.dir.work(move |dir| {
             // Keep the other clients, in case these servers move before the restart.
             let mut others = dir.peers()?;
@@ -223,7 +226,7 @@ impl Components {
         });
         stored.await?;
         warn!(target: "agent", cluster_id = %next, "following the successor of this client's cluster");
-        let _already_ending = self.end.try_send(End::Restart);
+        self.cluster.tasks.end_agent(End::Restart);
         std::future::pending().await
     }
 
@@ -233,34 +236,35 @@ impl Components {
     }
 
     /// This agent as the rules see it, before it has looked for leaders.
-    async fn follower(&self) -> Follower {
-        let mut heard = self.gossip.heard_of();
+    pub(crate) async fn follower(&self) -> Follower {
+        let mut heard = self.cluster.gossip.heard_of();
         heard.extend(
-            self.gossip
+            self.cluster
+                .gossip
                 .members()
                 .iter()
                 .filter_map(|member| member.info.cluster),
         );
-        if let Some(bootstrap) = self.bootstrap() {
+        if let Some(bootstrap) = &self.bootstrap {
             heard.extend(bootstrap.clusters().await);
         }
         Follower {
-            is_server: self.is_server(),
-            cluster: self.membership.cluster(),
+            is_server: self.cluster.is_server(),
+            cluster: self.cluster.membership.cluster(),
             heard,
             led: BTreeSet::new(),
         }
     }
 
     /// The clusters that this blank server knows only through clients or failed servers.
-    async fn heard_from_clients(&self) -> BTreeSet<ClusterId> {
+    pub(crate) async fn heard_from_clients(&self) -> BTreeSet<ClusterId> {
         let mut heard = self.follower().await.heard;
-        let members = self.gossip.members();
+        let members = self.cluster.gossip.members();
         heard.retain(|cluster| {
             let is_of_it = |member: &Member| member.info.cluster == Some(*cluster);
             // An ignored cluster comes back only through a server, which may not be a member yet.
             let is_through_server =
-                self.membership.disregards(*cluster) && !members.iter().any(is_of_it);
+                self.cluster.membership.disregards(*cluster) && !members.iter().any(is_of_it);
             !is_through_server && !alive_servers(&members).any(|(server, _)| is_of_it(server))
         });
         heard
@@ -269,10 +273,10 @@ impl Components {
     /// The clusters of which a known server names a leader. Failed servers are asked too, because
     /// gossip may be blocked while the server port works.
     async fn led(&self) -> BTreeSet<ClusterId> {
-        let members = self.gossip.servers();
+        let members = self.cluster.gossip.servers();
         let asked = members.iter().map(|member| async move {
             let addr = member.info.server()?.rpc_addr;
-            let offer = call::predecessors().send(self.router.pool(), addr, TIMEOUT);
+            let offer = call::predecessors().send(self.cluster.router.pool(), addr, TIMEOUT);
             let offer = offer.await.ok()?;
             offer.cluster.filter(|_| offer.has_leader)
         });

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use quorate_api::{AccessControl, Resolution};
 use quorate_base::acl::{Authorizer, DefaultPolicy, Grant, Holder};
-
-use crate::components::Components;
+use quorate_credentials::access::Access;
+use quorate_services::Services;
 
 /// Runs until the agent stops.
-pub(crate) async fn guard_aliases(components: Arc<Components>) {
-    let access = &components.access;
+pub(crate) async fn guard_aliases(access: Access, services: Services) {
+    let access = &access;
     let resolve = |caller| async move {
         match access.authorizer(caller, Resolution::Cached).await {
             // `acl.down_policy` must not make a check fail.
@@ -22,5 +22,5 @@ pub(crate) async fn guard_aliases(components: Arc<Components>) {
             }),
         }
     };
-    components.services.guard_aliases(resolve).await;
+    services.guard_aliases(resolve).await;
 }

@@ -3,8 +3,8 @@
 //! The `services` module decides what to write and when. This module sends those writes to the
 //! servers. It also notifies `services` when the servers, the leader or the settings change.
 
-pub(crate) mod aliases;
-pub(crate) mod service_store;
+mod aliases;
+mod service_store;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,7 +16,12 @@ use futures_util::future::BoxFuture;
 use quorate_api::ApiCaller;
 use quorate_base::acl::Initiator;
 use quorate_base::types::{CONSUL_VERSION, FleetInterval, MemberStatus};
+use quorate_cluster::Cluster;
+use quorate_cluster::machine::OwnMachine;
+use quorate_cluster::route::Router;
+use quorate_cluster::startup::Startup;
 use quorate_config::Config;
+use quorate_credentials::access::Access;
 use quorate_gossip::Gossip;
 use quorate_http::{Consistency, Found, NodeError, Read};
 use quorate_server::protocol::call;
@@ -26,10 +31,6 @@ use quorate_state::{
 };
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until};
-
-use crate::components::Components;
-use crate::machine::OwnMachine;
-use crate::route::Router;
 
 /// How long a blocking read of another node's catalog entry waits for a change.
 const BLOCKING_WAIT: Duration = Duration::from_mins(5);
@@ -41,10 +42,65 @@ const SYNC_JITTER: FleetInterval = FleetInterval {
     per_second: 250,
 };
 
+/// This agent's node and services, and what their entries in the catalog are made from.
+#[derive(Debug, Clone)]
+pub(crate) struct OwnNode {
+    pub(crate) cluster: Cluster,
+    pub(crate) services: Services,
+    pub(crate) access: Access,
+    pub(crate) machine: Arc<OwnMachine>,
+    pub(crate) settings: watch::Receiver<Arc<Config>>,
+}
+
+impl OwnNode {
+    /// Starts the tasks that run the checks, and keep the catalog in line with the services.
+    pub(crate) fn start(&self, config: &Config) {
+        let tasks = &self.cluster.tasks;
+        tasks.spawn("services-sync", sync_on_changes(self.clone()));
+        if config.acl.enabled || !self.cluster.is_server() {
+            tasks.spawn(
+                "alias-rights",
+                aliases::guard_aliases(self.access.clone(), self.services.clone()),
+            );
+        }
+        tasks.spawn("services", run_services(Arc::new(self.clone())));
+    }
+
+    /// Applies the tokens and the definitions of reloaded settings.
+    pub(crate) async fn take_settings(&self, config: &Config) {
+        self.access.tokens.reload(&config.acl.tokens).await;
+        configure(&self.services, config).await;
+    }
+}
+
+/// Loads this agent's services from the configuration files, then restores the services that were
+/// registered before the last restart.
+pub(crate) async fn load_services(
+    config: &Config,
+    startup: &Startup,
+    gossip: &Gossip,
+    machine: &OwnMachine,
+) -> Services {
+    let file_store = service_store::DataDirFiles {
+        dir: startup.dir.clone(),
+        host: Arc::clone(&startup.host),
+    };
+    let node = own_node(gossip, machine, config);
+    let services = Services::new(service_store::rules(config), node, Arc::new(file_store));
+    services.limit_to(startup.host.memory());
+    configure(&services, config).await;
+    services.set_boot(quorate_base::host::boot_id(&*startup.host));
+    if startup.former.is_none() && gossip.own().cluster.is_none() {
+        Box::pin(services.adopt_old_files()).await;
+    }
+    services.restore().await;
+    services
+}
+
 /// Reads and writes the service catalog by sending requests to the servers.
 #[derive(Debug)]
 struct AgentCatalog {
-    components: Arc<Components>,
+    node: Arc<OwnNode>,
     caller: ApiCaller,
     /// The epoch for the next write, as `serve/sync_epochs.rs` describes. It is `None` if an earlier
     /// write may still be on its way, including one from before this agent's start.
@@ -52,11 +108,11 @@ struct AgentCatalog {
 }
 
 /// Runs the checks of this agent's services, and keeps the catalog in line with them.
-pub(crate) async fn run_services(components: Arc<Components>) {
-    let (services, epoch) = (components.services.clone(), Arc::default());
+async fn run_services(node: Arc<OwnNode>) {
+    let (services, epoch) = (node.services.clone(), Arc::default());
     let catalog_for: CatalogFor = Arc::new(move |caller| {
         Arc::new(AgentCatalog {
-            components: Arc::clone(&components),
+            node: Arc::clone(&node),
             caller,
             epoch: Arc::clone(&epoch),
         })
@@ -66,12 +122,12 @@ pub(crate) async fn run_services(components: Arc<Components>) {
 
 impl AgentCatalog {
     fn router(&self) -> &Router {
-        &self.components.router
+        &self.node.cluster.router
     }
 
     /// Whether this agent is leaving or has left, in which case it must not register itself again.
     fn is_leaving(&self) -> bool {
-        let gossip = &self.components.gossip;
+        let gossip = &self.node.cluster.gossip;
         let (own, roster) = (gossip.own().node_id, gossip.roster());
         let own = roster.get(own);
         own.is_some_and(|own| matches!(own.status, MemberStatus::Leaving | MemberStatus::Left))
@@ -79,7 +135,7 @@ impl AgentCatalog {
 
     async fn read_node(&self, node: String, newer_than: Option<u64>) -> Result<Found, NodeError> {
         // The sync writes nothing if the entry is right, so no late write may follow the read.
-        if node == self.components.gossip.own().name.as_str() {
+        if node == self.node.cluster.gossip.own().name.as_str() {
             self.ensure_epoch(&mut *self.epoch.lock().await).await?;
         }
         let read = Read {
@@ -136,22 +192,23 @@ fn is_rejection(error: &NodeError) -> bool {
 
 impl Catalogue for AgentCatalog {
     fn node(&self) -> NodeInfo {
-        let (gossip, machine) = (&self.components.gossip, &self.components.machine);
+        let (gossip, machine) = (&self.node.cluster.gossip, &self.node.machine);
+        let settings = Arc::clone(&self.node.settings.borrow());
         NodeInfo {
             locality: machine.location().locality.clone(),
-            ..own_node(gossip, machine, &self.components.settings.now())
+            ..own_node(gossip, machine, &settings)
         }
     }
 
     fn agents(&self) -> usize {
-        self.components.gossip.roster().alive()
+        self.node.cluster.gossip.roster().alive()
     }
 
     fn ready(&self) -> BoxFuture<'_, ()> {
         async {
             self.router().servers_known().await;
-            let mut view = self.components.raft_view.clone();
-            let mut members = self.components.gossip.watch_servers();
+            let mut view = self.node.cluster.raft_view.clone();
+            let mut members = self.node.cluster.gossip.watch_servers();
             while !self.router().may_register() || self.is_leaving() {
                 tokio::select! {
                     Ok(()) = view.changed() => {}
@@ -187,25 +244,23 @@ impl Catalogue for AgentCatalog {
 /// Triggers a catalog sync when the servers, the leader or the settings change, and passes
 /// reloaded service definitions to `services`. A rejoin triggers one too, because the leader may
 /// have deregistered this node while it was away.
-pub(crate) async fn sync_on_changes(
-    components: Arc<Components>,
-    mut settings: watch::Receiver<Arc<Config>>,
-) {
-    let (services, mut view) = (&components.services, components.raft_view.clone());
+async fn sync_on_changes(node: OwnNode) {
+    let mut settings = node.settings.clone();
+    let (services, mut view) = (&node.services, node.cluster.raft_view.clone());
     let servers = || {
-        let mut servers: Vec<SocketAddr> = components.router.servers();
+        let mut servers: Vec<SocketAddr> = node.cluster.router.servers();
         servers.sort_unstable();
         servers
     };
-    let mut members = components.gossip.watch_servers();
-    let mut rejoins = components.gossip.watch_rejoins();
+    let mut members = node.cluster.gossip.watch_servers();
+    let mut rejoins = node.cluster.gossip.watch_rejoins();
     let mut known = (servers(), view.borrow().leader, *rejoins.borrow());
     let mut due = None;
     loop {
         tokio::select! {
             Ok(()) = settings.changed() => {
                 let now = Arc::clone(&settings.borrow_and_update());
-                take_settings(&components, &now).await;
+                node.take_settings(&now).await;
                 services.look_again();
                 continue;
             }
@@ -221,20 +276,14 @@ pub(crate) async fn sync_on_changes(
         let now = (servers(), view.borrow().leader, *rejoins.borrow());
         if now != known {
             known = now;
-            let pause = SYNC_JITTER.at(components.peers.fleet());
+            let pause = SYNC_JITTER.at(node.cluster.peers.fleet());
             due.get_or_insert_with(|| Instant::now() + pause.mul_f64(rand::random()));
         }
     }
 }
 
-/// Applies the tokens and the definitions of reloaded settings.
-pub(crate) async fn take_settings(components: &Components, config: &Config) {
-    components.access.tokens.reload(&config.acl.tokens).await;
-    configure(&components.services, config).await;
-}
-
 /// Gives the services the definitions in the files, and the rules for checks.
-pub(crate) async fn configure(services: &Services, config: &Config) {
+async fn configure(services: &Services, config: &Config) {
     services.configure(service_store::rules(config), config.tls_of_checks());
     let files = &config.definitions;
     services.take_files(&files.services, &files.checks).await;
@@ -250,7 +299,7 @@ pub(crate) fn own_meta(machine: &OwnMachine, config: &Config) -> BTreeMap<String
 }
 
 /// This agent's catalog entry, without its locality.
-pub(crate) fn own_node(gossip: &Gossip, machine: &OwnMachine, config: &Config) -> NodeInfo {
+fn own_node(gossip: &Gossip, machine: &OwnMachine, config: &Config) -> NodeInfo {
     let own = gossip.own();
     let record = NodeRecord {
         id: own.node_id,

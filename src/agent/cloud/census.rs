@@ -3,23 +3,22 @@
 use std::collections::BTreeSet;
 
 use quorate_api::fleet::REPORT_INTERVAL;
+use quorate_api::warnings::Warnings;
 use quorate_autojoin::cloud::{META_CLOUD, META_RECONNECT, META_ZONE};
 use quorate_base::types::{Member, MemberStatus, NodeName, Warning, WarningCode, short_list};
+use quorate_cluster::Cluster;
 use quorate_state::State;
 use tokio::time::sleep;
 
-use super::Components;
-
 /// Runs until the agent stops, and returns at once on a client. A client is reported at its second
 /// count, because a new one first has to learn its place.
-pub(super) async fn run(components: &Components) {
-    let warnings = &components.why.warnings;
+pub(super) async fn run(cluster: &Cluster, warnings: &Warnings) {
     let mut earlier = BTreeSet::new();
-    while let Some(raft) = components.raft() {
+    while let Some(raft) = cluster.raft() {
         let mut lacking = BTreeSet::new();
         if raft.status().is_leader() {
             let state = raft.shared_state();
-            let roster = components.gossip.roster();
+            let roster = cluster.gossip.roster();
             let clients = roster.iter().filter(|member| lacks_cloud(member, &state));
             lacking.extend(clients.map(|member| member.info.name.clone()));
         }

@@ -15,6 +15,7 @@ use quorate_base::log::{info, warn};
 use quorate_base::types::{
     Health, MemberStatus, NOT_A_MEMBER, NodeId, Warning, WarningCode, duration,
 };
+use quorate_cluster::Cluster;
 use quorate_directory::{Finding, Inquiry, Verdict};
 use quorate_gossip::Roster;
 use quorate_providers::{MachineId, OwnCloud, ResolveError};
@@ -23,7 +24,7 @@ use quorate_state::enrolment::GroupMember;
 use quorate_state::{Command, SERF_HEALTH, State};
 use tokio::time::Instant;
 
-use super::{Components, trouble};
+use super::{Placement, trouble};
 
 const TICK: Duration = Duration::from_secs(1);
 /// How many members are pinged and removed at the same time.
@@ -42,7 +43,8 @@ enum Cause {
 }
 
 struct Sweeper<'a> {
-    components: &'a Components,
+    cluster: &'a Cluster,
+    placement: &'a Placement,
     raft: &'a Raft,
     began: Instant,
     inquiry: Inquiry,
@@ -56,12 +58,13 @@ struct Sweeper<'a> {
 
 /// Runs on every server, so that a new leader knows since when a member is failed.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
-    let Some(raft) = components.raft() else {
+pub(super) async fn run(cluster: &Cluster, placement: &Placement, cloud: Option<&OwnCloud>) {
+    let Some(raft) = cluster.raft() else {
         return;
     };
     let mut sweeper = Sweeper {
-        components,
+        cluster,
+        placement,
         raft,
         began: Instant::now(),
         inquiry: Inquiry::default(),
@@ -72,7 +75,7 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
     let (mut tick, mut seen) = (every(TICK), Roster::default());
     loop {
         tick.tick().await;
-        let (roster, now) = (components.gossip.roster(), sweeper.began.elapsed());
+        let (roster, now) = (cluster.gossip.roster(), sweeper.began.elapsed());
         for (old, new) in roster.changes_since(&seen) {
             let failed = new.filter(|member| {
                 member.status == MemberStatus::Failed && member.info.server().is_none()
@@ -88,11 +91,11 @@ pub(super) async fn run(components: &Components, cloud: Option<&OwnCloud>) {
             sweeper.note_non_members(&roster);
         }
         seen = roster;
-        let leads = components.raft_view.borrow().is_leader && raft.contact().leader.is_some();
+        let leads = cluster.raft_view.borrow().is_leader && raft.contact().leader.is_some();
         if leads && sweeper.inquiry.failed(now).next().is_some() {
             Box::pin(sweeper.sweep(cloud)).await;
         } else {
-            components.warn(WarningCode::CloudLookupFailed, None);
+            placement.warnings.set(WarningCode::CloudLookupFailed, None);
         }
     }
 }
@@ -128,7 +131,7 @@ impl Sweeper<'_> {
         if let Some(cloud) = cloud {
             let gone = self.ask(cloud).await;
             self.remove_all(gone, Cause::Terminated).await;
-        } else if !self.components.config.cloud.enabled {
+        } else if !self.placement.config.cloud.enabled {
             let mut failed = self.inquiry.failed(self.began.elapsed());
             let instance = failed.find_map(|(node, _)| state.node_meta(node, META_INSTANCE));
             let warning = instance.map(|instance| {
@@ -137,8 +140,9 @@ impl Sweeper<'_> {
                     "Set `cloud.enabled` on all servers. Until then, terminated clients stay listed.",
                 )
             });
-            self.components
-                .warn(WarningCode::CloudLookupFailed, warning);
+            self.placement
+                .warnings
+                .set(WarningCode::CloudLookupFailed, warning);
         }
     }
 
@@ -167,10 +171,11 @@ impl Sweeper<'_> {
 
     /// Reads the lists that are due, and returns the members that two complete ones have lacked.
     async fn ask_lists(&mut self, cloud: Option<&OwnCloud>) -> Vec<NodeId> {
-        let components = self.components;
-        let Some(local) = components
+        let placement = self.placement;
+        let Some(local) = self
+            .cluster
             .local()
-            .filter(|_| components.config.cloud.enabled)
+            .filter(|_| placement.config.cloud.enabled)
         else {
             return Vec::new();
         };
@@ -196,11 +201,11 @@ impl Sweeper<'_> {
 
     /// Runs a round if one is due, and returns the members whose machines are gone.
     async fn ask(&mut self, cloud: &OwnCloud) -> Vec<NodeId> {
-        let directory = &self.components.directory;
+        let directory = &self.placement.directory;
         if !directory.may_ask_by_id() {
             return Vec::new();
         }
-        let (state, own) = (self.raft.shared_state(), self.components.machine.id());
+        let (state, own) = (self.raft.shared_state(), self.placement.machine.id());
         let due = self.inquiry.due(self.began.elapsed()).into_iter();
         let claims = due.filter_map(|node| Some((node, claim(&state, node, cloud.name(), &own)?)));
         let (nodes, machines): (Vec<_>, Vec<_>) = claims
@@ -213,7 +218,7 @@ impl Sweeper<'_> {
             Ok(findings) => self.judge(nodes.into_iter().zip(findings)),
             Err(error) => {
                 let what = "the cloud cannot be asked about failed members";
-                self.components.warn(
+                self.placement.warnings.set(
                     WarningCode::CloudLookupFailed,
                     Some(trouble(what, &error, EFFECT)),
                 );
@@ -235,15 +240,16 @@ impl Sweeper<'_> {
             }
             if error.is_some() && listed_member(&state, node).is_some() {
                 self.beyond_cloud.insert(node);
-            } else if self.components.gossip.knows(node) {
+            } else if self.cluster.gossip.knows(node) {
                 // A node that is no member goes by itself when its sessions end.
                 let name = state.name_of_node(node).unwrap_or_default();
                 self.doubts.insert(node, doubt(&name, error.as_ref()));
             }
         }
         let warning = self.doubts.values().next().cloned();
-        self.components
-            .warn(WarningCode::CloudLookupFailed, warning);
+        self.placement
+            .warnings
+            .set(WarningCode::CloudLookupFailed, warning);
         gone
     }
 
@@ -260,7 +266,7 @@ impl Sweeper<'_> {
 
     /// The enrolment goes first, because a next leader finishes only the later steps by itself.
     async fn remove(&self, node: NodeId, cause: Cause) -> Result<(), String> {
-        let (gossip, raft) = (&self.components.gossip, self.raft);
+        let (gossip, raft) = (&self.cluster.gossip, self.raft);
         // The member may have returned while the cloud was asked, and this server may be the one that is cut off.
         let is_down =
             gossip.is_unreachable(node).await && raft.read_barrier(Freshness::Quorum).await.is_ok();
@@ -271,11 +277,7 @@ impl Sweeper<'_> {
         else {
             return Ok(());
         };
-        if let Some(local) = self
-            .components
-            .local()
-            .filter(|_| cause == Cause::Terminated)
-        {
+        if let Some(local) = self.cluster.local().filter(|_| cause == Cause::Terminated) {
             let forgotten = local.issuer().forget_terminated(local, &member, node).await;
             forgotten.map_err(|error| error.to_string())?;
         }

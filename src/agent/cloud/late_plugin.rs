@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use quorate_base::host::run_blocking;
 use quorate_base::log::info;
+use quorate_cluster::End;
+use quorate_cluster::tasks::Tasks;
 use quorate_config::Config;
 use quorate_providers::Provider;
 use quorate_providers::internal::{plugins, providers, read_pairs};
-use tokio::sync::mpsc;
-
-use crate::error::End;
 
 /// Each attempt may run a program for five seconds.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -22,10 +21,7 @@ fn loaded(name: &str) -> Option<&'static dyn Provider> {
 }
 
 /// Returns the task that waits for such plug-ins, if any is missing now.
-pub(crate) fn watch(
-    config: &Config,
-    end: mpsc::Sender<End>,
-) -> Option<impl Future<Output = ()> + use<>> {
+pub(crate) fn watch(config: &Config, tasks: Tasks) -> Option<impl Future<Output = ()> + use<>> {
     let cloud = &config.cloud;
     let folder = cloud.provider_dir.clone().filter(|_| cloud.enabled)?;
     let entries = config.retry_join.iter().chain(config.start_join.iter());
@@ -41,7 +37,7 @@ pub(crate) fn watch(
             let _reported_at_the_start = run_blocking(move || plugins::load(&folder, &text)).await;
             if loaded(name).and_then(Provider::machines).is_some() {
                 info!(target: "agent.cloud", cloud = name, "the plug-in has described itself");
-                let _already_ending = end.try_send(End::Restart);
+                tasks.end_agent(End::Restart);
             }
         }
     })

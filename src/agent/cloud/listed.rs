@@ -7,14 +7,14 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_base::types::{ExponentialBackoff, Warning, WarningCode};
-use quorate_config::JoinSource;
+use quorate_config::{JoinSource, Mode};
 use quorate_directory::{Asker, Directory};
 use quorate_enrol::Joiner;
 use quorate_providers::{Place, Query};
 use quorate_state::enrolment::ListedMachine;
 use tokio::time::sleep;
 
-use super::{Components, publish_place, trouble};
+use super::{Placement, publish_place, trouble};
 
 /// The first and the longest pause while the list lacks this server. A new machine is listed late.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
@@ -25,36 +25,36 @@ const ADVICE: &str = "Set `cloud.provider` if this machine is in AWS, Azure, Goo
     lasting token whose rule has `machines`. Or set `locality.zone`, or remove `cloud.enabled`.";
 
 /// `no_cloud` says why the machine's own cloud cannot be asked.
-pub(super) async fn learn_place(components: &Components, no_cloud: &str) {
-    let config = &components.config;
+pub(super) async fn learn_place(placement: &Placement, joiner: Option<&Joiner>, no_cloud: &str) {
+    let config = &placement.config;
     let entries = config.retry_join.iter().chain(config.start_join.iter());
     let queries: Vec<_> = entries
         .filter(|entry| JoinSource::is_query(entry))
         .collect();
-    if let Some(joiner) = &components.joiner {
-        follow_enrolment(components, joiner, no_cloud).await;
-    } else if components.is_server() && !queries.is_empty() {
-        find_server(components, &queries).await;
+    if let Some(joiner) = joiner {
+        follow_enrolment(placement, joiner, no_cloud).await;
+    } else if config.mode == Mode::Server && !queries.is_empty() {
+        find_server(placement, &queries).await;
     } else if !config.enrolment.secure_join.lists_machines() {
         // A server with such a rule needs the setting to remove terminated clients.
-        report(components, Err(Warning::new(no_cloud, ADVICE)));
+        report(placement, Err(Warning::new(no_cloud, ADVICE)));
     }
 }
 
-async fn follow_enrolment(components: &Components, joiner: &Joiner, no_cloud: &str) {
+async fn follow_enrolment(placement: &Placement, joiner: &Joiner, no_cloud: &str) {
     let mut changes = joiner.stored.context.subscribe();
     changes.mark_changed();
     while changes.changed().await.is_ok() {
         let machine = changes.borrow_and_update().machine.clone();
         if !joiner.stored.awaits_keys() {
             let found = machine.ok_or_else(|| Warning::new(no_cloud, ADVICE));
-            report(components, found);
+            report(placement, found);
         }
     }
 }
 
-async fn find_server(components: &Components, entries: &[&str]) {
-    let address = components.config.advertise_addr;
+async fn find_server(placement: &Placement, entries: &[&str]) {
+    let address = placement.config.advertise_addr;
     let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     loop {
         // The join loads a plug-in that was missing at the start.
@@ -62,9 +62,9 @@ async fn find_server(components: &Components, entries: &[&str]) {
             .iter()
             .filter_map(|entry| Query::parse(entry).ok())
             .collect();
-        let found = listed_server(&components.directory, &queries, address).await;
+        let found = listed_server(&placement.directory, &queries, address).await;
         let is_found = found.is_ok();
-        report(components, found);
+        report(placement, found);
         if is_found {
             return;
         }
@@ -94,17 +94,17 @@ pub(crate) async fn listed_server(
     Err(warning)
 }
 
-fn report(components: &Components, found: Result<ListedMachine, Warning>) {
+fn report(placement: &Placement, found: Result<ListedMachine, Warning>) {
     if let Ok(machine) = &found {
         let mut place = Place::default();
         place.zone.clone_from(&machine.zone);
         place.machine.id.clone_from(&machine.id);
-        publish_place(components, &machine.provider, &place);
+        publish_place(placement, &machine.provider, &place);
     }
     // A machine that has its zone from the settings need not be listed.
     let warning = found
         .err()
-        .filter(|_| components.config.cloud.zone.is_none());
-    let warnings = &components.why.warnings;
+        .filter(|_| placement.config.cloud.zone.is_none());
+    let warnings = &placement.warnings;
     warnings.set(WarningCode::CloudMetadataUnread, warning);
 }

@@ -6,17 +6,19 @@ use std::time::Duration;
 
 use quorate_autojoin::autopilot::{Candidate, Outlook};
 use quorate_autojoin::cloud::{Announced, Ending, Stage};
-use quorate_base::host::{lock, sleep_to_tick};
+use quorate_base::host::{Host, lock, sleep_to_tick};
 use quorate_base::log::info;
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::duration::millis;
 use quorate_base::types::{ENDING, FleetInterval, STANDBY, Warning, WarningCode};
+use quorate_cluster::Cluster;
 use quorate_providers::OwnCloud;
 use quorate_raft::Raft;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Components, trouble};
+use super::{Placement, trouble};
+use crate::shutdown::Departure;
 
 /// How often the time of a notice is compared with the clock.
 const TICK: Duration = Duration::from_secs(1);
@@ -30,7 +32,10 @@ const COMPARE_EVERY: FleetInterval = FleetInterval {
 };
 
 struct Notices<'a> {
-    components: &'a Components,
+    cluster: &'a Cluster,
+    departure: &'a Departure,
+    host: &'a dyn Host,
+    placement: &'a Placement,
     cloud: &'a OwnCloud,
     began: Instant,
     ending: Mutex<Ending>,
@@ -46,13 +51,22 @@ struct Shown {
 }
 
 /// Runs until the agent stops, or returns at once if there is nothing to poll.
-pub(super) async fn run(components: &Components, cloud: &OwnCloud) {
-    let is_allowed = cloud.name() != "azure" || components.config.cloud.azure_scheduled_events;
+pub(super) async fn run(
+    cluster: &Cluster,
+    placement: &Placement,
+    departure: &Departure,
+    host: &dyn Host,
+    cloud: &OwnCloud,
+) {
+    let is_allowed = cloud.name() != "azure" || placement.config.cloud.azure_scheduled_events;
     let Some(interval) = cloud.machines().notice_interval().filter(|_| is_allowed) else {
         return;
     };
     let notices = Notices {
-        components,
+        cluster,
+        departure,
+        host,
+        placement,
         cloud,
         began: Instant::now(),
         ending: Mutex::default(),
@@ -73,7 +87,7 @@ impl Notices<'_> {
 
     async fn read_once(&self) {
         let (mut found, now) = (Vec::new(), self.began.elapsed());
-        let own = self.components.machine.location();
+        let own = self.placement.machine.location();
         let read = self.cloud.notices(&own.place, &mut found).await;
         let found = found.into_iter().map(|notice| Announced {
             at: now.saturating_add(notice.ends_in),
@@ -89,12 +103,12 @@ impl Notices<'_> {
                           that it knows stays in force.";
             trouble("the notices for this machine cannot be read", &error, effect)
         });
-        let warnings = &self.components.why.warnings;
+        let warnings = &self.placement.warnings;
         warnings.set_from("notices", WarningCode::CloudMetadataUnread, warning);
     }
 
     async fn act(&self) {
-        let components = self.components;
+        let placement = self.placement;
         let mut shown: Option<Shown> = None;
         let mut compare_at = Duration::ZERO;
         loop {
@@ -104,7 +118,7 @@ impl Notices<'_> {
             }
             if let Some(Shown { notice, stage, .. }) = &shown
                 && *stage > Stage::Serve
-                && !components.services.has_cloud_notice()
+                && !placement.services.has_cloud_notice()
             {
                 lock(&self.ending).dismiss(notice);
             }
@@ -125,14 +139,15 @@ impl Notices<'_> {
                 self.show(shown.as_ref(), now);
             }
             if stage > Stage::Serve && now >= compare_at {
-                compare_at = now + COMPARE_EVERY.at(components.peers.fleet());
-                components.services.look_again();
+                compare_at = now + COMPARE_EVERY.at(self.cluster.peers.fleet());
+                placement.services.look_again();
             }
             let may_leave = is_ending
-                && components
+                && self
+                    .cluster
                     .raft()
-                    .is_none_or(|it| is_replaceable(components, it));
-            components
+                    .is_none_or(|it| is_replaceable(self.departure, it));
+            placement
                 .machine
                 .is_ending
                 .store(may_leave, Ordering::Relaxed);
@@ -145,7 +160,7 @@ impl Notices<'_> {
     /// A lifecycle hook may give a machine's programs many minutes, in which they need DNS and the
     /// API. So a client that is told no time leaves only at SIGTERM.
     fn leaves_by_itself(&self, notice: &Announced) -> bool {
-        notice.is_final && (notice.has_time || self.components.is_server())
+        notice.is_final && (notice.has_time || self.cluster.is_server())
     }
 
     fn stage(&self, notice: &Announced, now: Duration) -> Stage {
@@ -166,7 +181,9 @@ impl Notices<'_> {
 
     /// Brings the log, the warning and the check in line with a notice, or with the end of the last.
     fn show(&self, shown: Option<&Shown>, now: Duration) {
-        let Components { why, services, .. } = self.components;
+        let Placement {
+            warnings, services, ..
+        } = self.placement;
         let Some(Shown {
             notice,
             stage,
@@ -174,10 +191,10 @@ impl Notices<'_> {
         }) = shown
         else {
             info!(target: "agent.cloud", "the notice is over, or was dismissed; serving again");
-            why.warnings.set(WarningCode::CloudNotice, None);
+            warnings.set(WarningCode::CloudNotice, None);
             return services.set_cloud_notice(None, None);
         };
-        let now_ms = self.components.host.now_ms();
+        let now_ms = self.host.now_ms();
         let at_ms = now_ms
             .saturating_add(millis(notice.at))
             .saturating_sub(millis(now));
@@ -207,14 +224,13 @@ impl Notices<'_> {
         };
         info!(target: "agent.cloud", notice = line, "{drain}");
         let warning = Warning::new(&line, format!("{drain} {end}"));
-        why.warnings.set(WarningCode::CloudNotice, Some(warning));
+        warnings.set(WarningCode::CloudNotice, Some(warning));
         services.set_cloud_notice(drains.then_some(&line), *check_type);
     }
 
     /// Hands leadership over, and leaves if `leaves`. Returns `false` if a step has failed.
     async fn withdraw(&self, leaves: bool) -> bool {
-        let components = self.components;
-        let has_stepped_down = components.step_down(Outlook::Drains).await;
+        let has_stepped_down = self.departure.step_down(Outlook::Drains).await;
         if !leaves {
             return has_stepped_down;
         }
@@ -229,16 +245,15 @@ impl Notices<'_> {
         }
         info!(target: "agent.cloud", "this machine is about to end, trying to leave");
         // `leave` has logged why it refused, and has ended the agent otherwise.
-        let _left_or_refused = Box::pin(components.leave(false)).await;
+        let _left_or_refused = Box::pin(self.departure.leave(false)).await;
         false
     }
 }
 
 /// Whether the cluster goes on without this server. If all voters have a notice, none leaves: each
 /// one that returns may be needed for the quorum.
-fn is_replaceable(components: &Components, raft: &Raft) -> bool {
+fn is_replaceable(departure: &Departure, raft: &Raft) -> bool {
     let status = raft.status();
     let stays = |voter: &Candidate| voter.outlook == Outlook::Stays;
-    status.voters().all(|voter| voter.id != status.id)
-        || components.other_voters(raft).iter().any(stays)
+    status.voters().all(|voter| voter.id != status.id) || departure.other_voters().iter().any(stays)
 }

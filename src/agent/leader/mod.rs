@@ -15,12 +15,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::warnings::Warnings;
 use quorate_autojoin::autopilot::{Cause, Duty, Handover, Server, View};
-use quorate_base::host::sleep_to_tick;
+use quorate_base::host::{Host, sleep_to_tick};
 use quorate_base::log::{info, warn};
+use quorate_base::tls::Tls;
 use quorate_base::types::{
     AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId, WarningCode,
 };
+use quorate_cluster::Cluster;
+use quorate_cluster::startup::Startup;
+use quorate_cluster::voters::{ANSWERING, peers, servers, zones};
+use quorate_config::Config;
+use quorate_formation::server::admission::ServerAdmission;
 use quorate_gossip::Gossip;
 use quorate_gossip::members::{alive, expected, holder};
 use quorate_http::AutopilotReport;
@@ -28,15 +35,12 @@ use quorate_raft::view::until;
 use quorate_raft::{MembershipError, Peer, Raft, Status};
 use quorate_server::protocol::cluster_version::Versions;
 use quorate_server::protocol::upgrade;
+use quorate_server::serve::limits;
 use quorate_server::serve::local::Local;
-use quorate_server::serve::session_timers::sessions;
+use quorate_server::serve::session_timers::{self, sessions};
 use quorate_server::serve::stopping::draining_servers;
 use quorate_state::{Command, SessionsOf};
 use tokio::time::{Instant, sleep};
-
-use crate::components::{Components, ServerComponents};
-use crate::server::admission::ServerAdmission;
-use crate::server::autopilot::{ANSWERING, peers, servers, zones};
 
 use catalog::Catalog;
 use checks::Checks;
@@ -57,52 +61,77 @@ const WITHOUT_GOSSIP_MAX: Duration = Duration::from_secs(10);
 
 /// Carries out a leader's duties while this server leads.
 #[derive(Debug)]
-pub(crate) struct Reconciler {
-    components: Arc<Components>,
+struct Reconciler {
+    cluster: Cluster,
     gossip: Gossip,
     raft: Raft,
     local: Local,
     admission: Arc<ServerAdmission>,
+    tls: Tls,
+    host: Arc<dyn Host>,
+    /// The settings with which a new cluster's autopilot begins.
+    initial_config: AutopilotConfig,
+    warnings: Warnings,
+}
+
+/// Starts the tasks that act while this server leads. Does nothing on a client.
+pub(crate) fn start(
+    config: &Config,
+    startup: &Startup,
+    cluster: &Cluster,
+    admission: Arc<ServerAdmission>,
+    warnings: &Warnings,
+) {
+    let Some(local) = cluster.local() else { return };
+    let reconciler = Reconciler {
+        cluster: cluster.clone(),
+        gossip: cluster.gossip.clone(),
+        raft: local.raft().clone(),
+        local: local.clone(),
+        admission,
+        tls: startup.tls.clone(),
+        host: Arc::clone(&startup.host),
+        initial_config: config.autopilot.clone(),
+        warnings: warnings.clone(),
+    };
+    let tasks = &cluster.tasks;
+    tasks.spawn("reconcile", reconciler.run());
+    let timers = Arc::clone(&local.timers);
+    tasks.spawn(
+        "sessions",
+        session_timers::run(local.raft().clone(), cluster.raft_view.clone(), timers),
+    );
+    tasks.spawn("quota", limits::watch(local.clone(), warnings.clone()));
 }
 
 impl Reconciler {
-    pub(crate) fn new(components: Arc<Components>, server: &ServerComponents) -> Self {
-        Self {
-            gossip: components.gossip.clone(),
-            raft: server.raft.clone(),
-            local: server.local.clone(),
-            admission: Arc::clone(&server.admission),
-            components,
-        }
-    }
-
     /// Runs until the agent stops.
-    pub(crate) async fn run(self) {
-        let mut view = self.components.raft_view.clone();
+    async fn run(self) {
+        let mut view = self.cluster.raft_view.clone();
         while until(&mut view, |view| view.is_leader).await {
             info!(target: "agent.server", "cluster leadership acquired");
             self.lead().await;
             self.local.report.send_replace(AutopilotReport::default());
-            self.components.warn(WarningCode::ClientsOnConsul, None);
+            self.warnings.set(WarningCode::ClientsOnConsul, None);
             info!(target: "agent.server", "cluster leadership lost");
         }
     }
 
     async fn lead(&self) {
         let report = Arc::clone(&self.local.report);
-        let mut health = Health::new(Arc::clone(&self.components.host), report);
+        let mut health = Health::new(Arc::clone(&self.host), report);
         let mut catalog = Catalog::default();
         let mut unreported = Unreported::new(&self.raft.state());
         let mut checks = Checks::new(self.raft.clone(), self.gossip.clone());
         let mut members = self.gossip.watch_roster();
-        let mut view = self.components.raft_view.clone();
+        let mut view = self.cluster.raft_view.clone();
         let (mut is_start, mut had_gossip) = (true, Instant::now());
         loop {
             members.borrow_and_update();
             self.yield_without_gossip(&mut had_gossip).await;
             checks.collect();
             let cluster = self
-                .components
+                .cluster
                 .membership
                 .cluster()
                 .filter(|_| self.raft.status().is_leader());
@@ -142,7 +171,7 @@ impl Reconciler {
     /// Tells whether a member has shown a certificate, if the servers demand one. The gossip key alone
     /// must not put a name into DNS.
     fn proven_members(&self) -> impl Fn(&Member) -> bool {
-        let is_demanded = self.components.tls.takes_tls_only();
+        let is_demanded = self.tls.takes_tls_only();
         let (status, state) = (self.raft.status(), self.raft.state());
         move |member| {
             let (id, name) = (member.info.node_id, member.info.name.as_str());
@@ -159,8 +188,8 @@ impl Reconciler {
     /// Warns of the clients that still run Consul, and renews their sessions. The holder of a lock
     /// there would not learn that its session has ended here.
     fn keep_clients_on_consul(&self, nodes: &StaleNodes) {
-        self.components
-            .warn(WarningCode::ClientsOnConsul, nodes.warning());
+        self.warnings
+            .set(WarningCode::ClientsOnConsul, nodes.warning());
         if nodes.on_consul.is_empty() {
             return;
         }
@@ -182,7 +211,7 @@ impl Reconciler {
         tokio::select! {
             () = pause => {}
             () = self.local.stopping_servers.announced() => {}
-            () = self.local.newcomers.arrived(), if self.components.tls.takes_tls_only() => {}
+            () = self.local.newcomers.arrived(), if self.tls.takes_tls_only() => {}
         }
     }
 
@@ -221,7 +250,7 @@ impl Reconciler {
         if let Some(entry) = self.raft.state().autopilot().entry() {
             return entry.config.clone();
         }
-        let config = self.components.config.autopilot.clone();
+        let config = self.initial_config.clone();
         let command = Command::SetAutopilot {
             config: config.clone(),
             cas: Some(0),
@@ -276,7 +305,7 @@ impl Reconciler {
     /// given up its vote under the previous leader.
     async fn admit_returned(&self, view: &mut View) {
         for peer in view.returned(|id| self.raft.has_been_voter(id)) {
-            if self.components.peers.stays(peer.raft_id, peer.addr).await {
+            if self.cluster.peers.stays(peer.raft_id, peer.addr).await {
                 view.stable.push(peer.raft_id);
             }
         }
@@ -350,7 +379,7 @@ impl Reconciler {
     /// them. A restore would otherwise wait for them. They may still rejoin.
     fn mark_removed_servers_left(&self, checks: &mut Checks) {
         // After a revert of all disks, such servers may be the ones with the newer data.
-        if self.components.backups.may_be_replaced() {
+        if self.local.backups.may_be_replaced() {
             return;
         }
         let status = self.raft.status();
@@ -389,7 +418,7 @@ impl Reconciler {
             heartbeat: self.raft.heartbeat(),
         };
         // A stalled server is not healthy, however few entries it lacks.
-        let stalled = self.components.peers.table(|table, _| table.stalled());
+        let stalled = self.cluster.peers.table(|table, _| table.stalled());
         for peer in &mut view.peers {
             if peer.raft_id != status.id && stalled.contains(&peer.raft_id) {
                 peer.matched = 0;
@@ -412,10 +441,10 @@ impl Reconciler {
                 return false;
             };
             // A new server would serve, and the others would take that as proof that they may.
-            if self.components.backups.may_be_replaced() && status.peer(role.raft_id).is_none() {
+            if self.local.backups.may_be_replaced() && status.peer(role.raft_id).is_none() {
                 return false;
             }
-            let fails_tls = self.components.tls.dials_tls() && self.fails_tls(role.raft_id);
+            let fails_tls = self.tls.dials_tls() && self.fails_tls(role.raft_id);
             status.peer(role.raft_id).is_some()
                 || (upgrade::announced(&member.info) >= required && !fails_tls && admits(member))
         };
@@ -430,7 +459,7 @@ impl Reconciler {
     }
 
     fn fails_tls(&self, server: RaftId) -> bool {
-        self.components
+        self.cluster
             .peers
             .table(|table, now| table.fails_tls(server, now))
     }
@@ -442,10 +471,10 @@ impl Reconciler {
     /// A server with a bad certificate can still be a gossip member, because gossip checks only the
     /// gossip encryption key.
     async fn may_add(&self, server: &Server) -> bool {
-        if !self.components.tls.dials_tls() {
+        if !self.tls.dials_tls() {
             return true;
         }
-        let peers = &self.components.peers;
+        let peers = &self.cluster.peers;
         peers.ask_reason(server.raft_id, server.addr).await;
         !self.fails_tls(server.raft_id)
     }

@@ -1,18 +1,8 @@
 //! Starts an agent, runs it as a process, and stops it.
 
-#[path = "../../credentials/enrolled/mod.rs"]
-mod enrolled;
-#[path = "../../cluster/startup/gossip.rs"]
-mod gossip;
 pub(super) mod internals;
-#[path = "../../credentials/replica_link.rs"]
-mod replica_link;
 pub(super) mod run;
-#[path = "../../credentials/secret/mod.rs"]
-pub(super) mod secret;
-#[path = "../../formation/server/open.rs"]
 mod server;
-mod spawn;
 pub(super) mod start;
 mod systemd;
 pub mod testing;
@@ -21,34 +11,45 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use quorate_api::{ApiCaller, Reader};
 use quorate_autojoin::autopilot::Outlook;
-use quorate_base::host::{Host, Real};
+use quorate_base::datadir::DataDir;
+use quorate_base::host::{Clock, Host, Real};
 use quorate_base::log::info;
+use quorate_cluster::machine::OwnMachine;
+use quorate_cluster::tasks::Endings;
+use quorate_cluster::{Cluster, End};
 use quorate_config::Config;
 use quorate_directory::Directory;
+use quorate_dns::Backend;
+use quorate_formation::server::rejoin_age;
+use quorate_health::status::Why;
 use quorate_http::{Api, Node as _};
 use quorate_providers::Io;
+use quorate_recovery::Recovery;
 use tokio::sync::mpsc;
 
-use crate::components::Components;
-use crate::error::{AgentError, End};
+use crate::error::AgentError;
 use crate::node::{AgentNode, embedded};
-use crate::server::rejoin_age;
 use crate::settings;
-use crate::tasks::Tasks;
+use crate::shutdown::Departure;
 
 /// A running agent. If it is dropped without [`Agent::stop`], its tasks end with the runtime.
 #[derive(Debug)]
 pub struct Agent {
-    components: Arc<Components>,
-    tasks: Tasks,
+    cluster: Cluster,
+    recovery: Recovery,
+    departure: Departure,
+    why: Why,
+    settings: Arc<settings::Settings>,
+    machine: Arc<OwnMachine>,
+    dir: DataDir,
+    clock: Arc<Clock>,
+    node: AgentNode,
     api: Api,
-    reader: Reader,
+    dns_backend: Backend,
     http_addr: Option<SocketAddr>,
     dns_addr: Option<SocketAddr>,
-    panics: mpsc::Receiver<String>,
-    ends: mpsc::Receiver<End>,
+    endings: Endings,
     reload_requests: Option<mpsc::Receiver<settings::ReloadRequest>>,
     /// Whether the agent restarts or has failed, so that its stop is not meant to last.
     comes_back: bool,
@@ -89,7 +90,7 @@ impl Agent {
     }
 
     pub(crate) fn backend(&self) -> AgentNode {
-        AgentNode::new(Arc::clone(&self.components), ApiCaller::default())
+        self.node.clone()
     }
 
     /// Returns the address of the plain HTTP listener, or `None` if there is no such listener.
@@ -105,7 +106,7 @@ impl Agent {
 
     /// The address of the gossip port.
     pub fn gossip_addr(&self) -> SocketAddr {
-        self.components.gossip.local_addr()
+        self.cluster.gossip.local_addr()
     }
 
     /// The leader's address, if it is known. A client learns it from the servers' gossip.
@@ -114,7 +115,7 @@ impl Agent {
     }
 
     pub(super) fn settings(&self) -> Arc<settings::Settings> {
-        Arc::clone(&self.components.settings)
+        Arc::clone(&self.settings)
     }
 
     /// Takes the receiver for reload requests. Later calls return a closed receiver.
@@ -126,9 +127,8 @@ impl Agent {
     /// Waits until the agent exits on its own, for example after a leave or a failure.
     pub async fn ended(&mut self) -> End {
         let end = tokio::select! {
-            Some(end) = self.ends.recv() => end,
-            Some(task) = self.panics.recv() => End::Failed(format!("task `{task}` panicked")),
-            () = self.components.gossip.ended() => End::Failed("gossip stopped unexpectedly".to_owned()),
+            end = self.endings.next() => end,
+            () = self.cluster.gossip.ended() => End::Failed("gossip stopped unexpectedly".to_owned()),
         };
         self.comes_back = end != End::Left;
         end
@@ -141,27 +141,26 @@ impl Agent {
     ///
     /// A write that is still waiting for the disk keeps the data directory locked until it ends.
     pub async fn stop(self) {
-        self.components.why.leave();
+        self.why.leave();
         if self.comes_back {
-            self.components.step_down(Outlook::Stops).await;
+            self.departure.step_down(Outlook::Stops).await;
         } else {
-            self.components.announce_stop().boxed().await;
+            self.departure.announce_stop().boxed().await;
         }
-        self.tasks.stop().await;
+        self.cluster.tasks.stop().await;
         let mut before = None;
-        if let Some(raft) = self.components.raft() {
-            rejoin_age::note(&self.components.dir, self.components.clock.latest_ms()).await;
-            before = Some((raft.status(), self.components.clock.now_ms()));
+        if let Some(raft) = self.cluster.raft() {
+            rejoin_age::note(&self.dir, self.clock.latest_ms()).await;
+            before = Some((raft.status(), self.clock.now_ms()));
             raft.shutdown().await;
         }
-        self.components.gossip.stop().await;
-        if let Some((status, at_ms)) = before.filter(|_| !self.comes_back) {
-            self.components
-                .take_last_backup(&status, at_ms)
-                .boxed()
-                .await;
+        self.cluster.gossip.stop().await;
+        if !self.comes_back
+            && let Some((status, at_ms)) = before
+        {
+            self.recovery.take_last_backup(&status, at_ms).boxed().await;
         }
-        if let Some(path) = &self.components.config.pid_file {
+        if let Some(path) = &self.settings.now().pid_file {
             // Best effort: the file may already be gone.
             drop(std::fs::remove_file(path));
         }

@@ -10,17 +10,18 @@ use quorate_base::datadir::DataDirError;
 use quorate_base::host::{Host as _, Real, is_caused_by, run_blocking};
 use quorate_base::log::{error, info, warn};
 use quorate_base::types::ExponentialBackoff;
+use quorate_cluster::End;
 use quorate_config::{Config, Mode, Unchecked};
 use quorate_directory::Directory;
+use quorate_formation::address::{self, Cards};
+use quorate_formation::join::Sources;
+use quorate_formation::join::lookup::Lookup;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
 use super::Agent;
 use super::systemd::Manager;
-use crate::address::{self, Cards};
-use crate::error::{AgentError, End};
-use crate::join::Sources;
-use crate::join::lookup::Lookup;
+use crate::error::AgentError;
 use crate::settings::moving::{can_listen, settings_after_move, unbindable};
 use crate::settings::{RELOAD_QUEUE_MAX, ReloadRequest, Reloader, Settings, outcome};
 
@@ -275,19 +276,15 @@ async fn supervise(
         &mut signals.hangup,
     );
     manager.started();
-    let updating = manager.keep_updated(agent.components.why.clone());
+    let updating = manager.keep_updated(agent.why.clone());
     let with_network = settings_with_network(settings.now(), reload);
-    let moving = settings_after_move(
-        settings.now(),
-        agent.components.why.warnings.clone(),
-        reload,
-    );
+    let moving = settings_after_move(settings.now(), agent.why.warnings.clone(), reload);
     let code = tokio::select! {
         end = agent.ended() => {
             match &end {
                 End::Left => manager.stopping("left the cluster"),
                 End::Failed(why) => manager.stopping(why),
-                End::Restart => {}
+                _ => {}
             }
             // The next start looks up again whether a rule has given another name.
             let name = config.node_name.clone();
@@ -311,7 +308,7 @@ async fn supervise(
         () = point_to_metrics(&mut signals.user) => 1,
         _ = signals.terminate.recv() => {
             manager.stopping("terminated");
-            let leaves = leaves_on_term || agent.components.machine.is_ending();
+            let leaves = leaves_on_term || agent.machine.is_ending();
             stop(agent, "terminated", leaves, signals).await
         }
         _ = signals.interrupt.recv() => {
@@ -320,7 +317,7 @@ async fn supervise(
         }
         _ = signals.restart.recv() => {
             manager.stopping("restarting");
-            let leaves = agent.components.machine.is_ending();
+            let leaves = agent.machine.is_ending();
             stop(agent, "alarm", leaves, signals).await
         }
     };
@@ -449,17 +446,22 @@ impl Signals {
 /// Shuts down an agent that has left the cluster, failed, or asked for a restart. Returns the
 /// process exit code, or `None` to restart.
 async fn finish(agent: Agent, end: End) -> Option<u8> {
-    match &end {
-        End::Left => info!(target: "agent", "left the cluster"),
-        End::Restart => info!(target: "agent", "restarting"),
-        End::Failed(why) => error!(target: "agent", error = %why, "agent failed"),
-    }
+    let code = match end {
+        End::Left => {
+            info!(target: "agent", "left the cluster");
+            Some(0)
+        }
+        End::Failed(why) => {
+            error!(target: "agent", error = %why, "agent failed");
+            Some(1)
+        }
+        _restart => {
+            info!(target: "agent", "restarting");
+            None
+        }
+    };
     agent.stop().await;
-    match end {
-        End::Left => Some(0),
-        End::Restart => None,
-        End::Failed(_) => Some(1),
-    }
+    code
 }
 
 /// Stops the agent after a signal and returns the exit code. As in Consul, the code is 0 if the
@@ -507,7 +509,7 @@ mod tests {
 
     #[test]
     fn service_managers_wait_for_the_leave_and_the_last_backup() {
-        let needed = LEAVE_TIMEOUT + crate::shutdown::last_backup::BACKUP_TIMEOUT;
+        let needed = LEAVE_TIMEOUT + quorate_recovery::BACKUP_TIMEOUT;
         let (unit, pod) = ("TimeoutStopSec=", "terminationGracePeriodSeconds: ");
         for (file, key) in [
             ("debian/quorate.service", unit),
@@ -553,7 +555,7 @@ mod tests {
             set_log_level: Box::new(|_| {}),
         });
         agent.settings().reload(&reload).unwrap();
-        agent.components.end.try_send(End::Restart).unwrap();
+        agent.cluster.tasks.end_agent(End::Restart);
         let (manager, mut signals) = (Manager::of_process(), Signals::new().unwrap());
         let code = supervise(agent, &mut config, &reload, &manager, &mut signals).await;
         assert_eq!(code, None);

@@ -13,11 +13,10 @@ use std::time::Duration;
 
 use quorate_base::host::lock;
 use quorate_base::log::debug;
+use quorate_health::status::Why;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
-
-use crate::status::Why;
 
 /// If systemd's socket is full, a notification is retried after this delay. Even when busy, systemd
 /// reads from the socket again within a second. A longer delay would hold up the agent's start.
@@ -251,7 +250,12 @@ mod tests {
 
     fn why() -> Why {
         let (_statuses, seen) = tokio::sync::watch::channel(Vec::new());
-        Why::new(seen, 0)
+        Why::new(
+            seen,
+            quorate_api::warnings::Warnings::default(),
+            tokio::sync::watch::Sender::new(false),
+            0,
+        )
     }
 
     #[tokio::test(start_paused = true)]

@@ -122,17 +122,17 @@ impl Agent {
     pub(crate) async fn wait_until_ready(&self) {
         let deadline = tokio::time::Instant::now() + Duration::from_mins(1);
         loop {
-            let changed = self.components.why.next_change();
-            if self.components.why.report().is_ready() {
+            let changed = self.why.next_change();
+            if self.why.report().is_ready() {
                 return;
             }
             let waited = tokio::time::timeout_at(deadline, changed).await;
-            assert!(waited.is_ok(), "{:?}", self.components.why.report());
+            assert!(waited.is_ok(), "{:?}", self.why.report());
         }
     }
 
     #[cfg(test)]
     pub(crate) fn pool(&self) -> &quorate_server::rpc::Pool {
-        self.components.router.pool()
+        self.cluster.router.pool()
     }
 }

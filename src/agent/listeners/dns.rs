@@ -6,13 +6,16 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use quorate_api::Reader;
+use quorate_api::warnings::Warnings;
 use quorate_base::acl::{ApiCaller, TokenSetting};
+use quorate_base::host::Host;
 use quorate_base::log::info;
+use quorate_cluster::Cluster;
+use quorate_cluster::machine::OwnMachine;
+use quorate_cluster::tasks::{Tasks, runtime};
 use quorate_config::Config;
 use quorate_dns::{Backend, DnsError, Ports, ZonePreference};
-
-use crate::components::Components;
-use crate::tasks::{Tasks, runtime};
+use tokio::sync::watch;
 
 /// Binds the DNS ports. A socket belongs to the runtime that opens it, so this happens on the
 /// threads that will serve it.
@@ -33,8 +36,8 @@ pub(crate) async fn open(config: &Config) -> Result<Ports, DnsError> {
 /// Answers DNS queries until the agent stops. Returns the first listening address.
 pub(crate) fn serve(
     dns: Ports,
-    components: &Arc<Components>,
-    reader: &Reader,
+    backend: Backend,
+    settings: watch::Receiver<Arc<Config>>,
     tasks: &Tasks,
 ) -> Option<SocketAddr> {
     let first = dns.addrs().first().copied()?;
@@ -43,8 +46,7 @@ pub(crate) fn serve(
             info!(target: "agent", address = %addr, network, "Started DNS server");
         }
     }
-    let backend = backend(components, reader);
-    let reloads = futures_util::stream::unfold(components.settings.watch(), |mut settings| async {
+    let reloads = futures_util::stream::unfold(settings, |mut settings| async {
         settings.changed().await.ok()?;
         let now = Arc::clone(&settings.borrow_and_update());
         Some((now.dns.clone(), settings))
@@ -56,13 +58,22 @@ pub(crate) fn serve(
     Some(first)
 }
 
-/// What the DNS server reads the catalog with.
-pub(crate) fn backend(components: &Components, reader: &Reader) -> Backend {
-    let host = Arc::clone(&components.host);
-    let machine = Arc::clone(&components.machine);
-    let dns = &components.config.dns;
-    let (gossip, is_client) = (components.gossip.clone(), !components.is_server());
-    let has_issued_token = components.config.secret.is_set() || components.joiner.is_some();
+/// What the DNS server reads the catalog with. `has_issued_token` says that the agent's own token comes
+/// from a secret file or an enrolment.
+pub(crate) fn backend(
+    config: &Config,
+    cluster: &Cluster,
+    host: &Arc<dyn Host>,
+    machine: &Arc<OwnMachine>,
+    warnings: &Warnings,
+    reader: &Reader,
+    has_issued_token: bool,
+) -> Backend {
+    let host = Arc::clone(host);
+    let machine = Arc::clone(machine);
+    let dns = &config.dns;
+    let gossip = cluster.gossip.clone();
+    let is_client = !cluster.is_server();
     Backend {
         // Containers and other machines of its networks often use a client as their name server.
         is_near: Arc::new(move |ip| ip.is_loopback() || is_client && gossip.trust().is_near(ip)),
@@ -73,8 +84,8 @@ pub(crate) fn backend(components: &Components, reader: &Reader) -> Backend {
         reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
         remote_reader: has_issued_token
             .then(|| reader.for_caller(ApiCaller::of(TokenSetting::RemoteDns))),
-        warnings: components.why.warnings.clone(),
-        node: components.config.node_name.to_string(),
+        warnings: warnings.clone(),
+        node: config.node_name.to_string(),
         now_ms: Arc::new(move || host.now_ms()),
     }
 }

@@ -8,24 +8,23 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use nix::unistd::{Group, User};
+use quorate_api::Reader;
 use quorate_api::warnings::Warnings;
-use quorate_api::{ApiCaller, Reader};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::ipv6_loopback_for;
 use quorate_base::log::{info, warn};
 use quorate_base::tls::Tls;
 use quorate_base::types::{Warning, WarningCode};
+use quorate_cluster::tasks::{Tasks, runtime};
 use quorate_config::{ApiPlace, Config, UnixSockets};
 use quorate_http::{Api, Listener};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 
-use crate::components::Components;
 use crate::error::AgentError;
 use crate::node::AgentNode;
 use crate::settings::outcome::RUNTIME_DIRECTORY;
-use crate::tasks::{Tasks, runtime};
-use crate::{statsd, watches};
+use crate::statsd;
 
 /// The name of the socket in the data directory on which root needs no token.
 pub const ADMIN_SOCKET: &str = "admin.sock";
@@ -190,17 +189,17 @@ fn set_owner_and_mode(path: &Path, owner: &UnixSockets) -> io::Result<()> {
 /// Serves the API on every listener. Returns it, and the first TCP address without TLS.
 pub(crate) fn serve(
     opened: Vec<ApiListener>,
-    components: &Arc<Components>,
+    node: &AgentNode,
     reader: Reader,
+    warnings: Warnings,
     tasks: &Tasks,
 ) -> (Api, Option<SocketAddr>) {
     let first = opened.iter().find_map(|one| match one.place {
         Place::Tcp(addr) if !one.is_tls => Some(addr),
         _ => None,
     });
-    let node = AgentNode::new(Arc::clone(components), ApiCaller::default());
     tasks.spawn("statsd", statsd::run(node.clone()));
-    let api = Api::new(Arc::new(node), reader);
+    let api = Api::new(Arc::new(node.clone()), reader);
     let users = runtime::for_users();
     let _spawns_there = users.enter();
     for one in opened {
@@ -217,9 +216,7 @@ pub(crate) fn serve(
             drop(one.place);
         });
     }
-    let warnings = components.why.warnings.clone();
     tasks.spawn("http warnings", warn_of_limits(api.refusals(), warnings));
-    tasks.spawn("watches", watches::run(api.clone(), Arc::clone(components)));
     (api, first)
 }
 
@@ -244,7 +241,8 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
-    use crate::{Agent, Reloader};
+    use crate::Agent;
+    use crate::Reloader;
 
     /// The settings of an in-memory server without DNS, extended by the HCL in `text`.
     fn settings(text: &str) -> Config {

@@ -1,6 +1,4 @@
-//! Opens and serves the agent's ports: the HTTP API, DNS, and the server port.
+//! Opens and serves the ports for users: the HTTP API and DNS.
 
 pub(crate) mod dns;
 pub(crate) mod http;
-#[path = "../../cluster/server_port.rs"]
-pub(crate) mod server_port;

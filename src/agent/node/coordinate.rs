@@ -4,7 +4,6 @@
 //! probe. The coordinate is written only if it has moved far enough from the catalog's copy. If
 //! the coordinate keeps moving, as on an overloaded host, the agent writes less and less often.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::acl::{ApiCaller, TokenSetting};
@@ -15,7 +14,6 @@ use quorate_state::{Answer, Command, Query};
 use tokio::time::sleep;
 
 use super::AgentNode;
-use crate::components::Components;
 
 /// How long the agent waits before it first tries to publish its network coordinate. The coordinate
 /// needs about ten gossip probes to become usable.
@@ -45,22 +43,25 @@ const MOVE_MIN: f64 = 0.000_25;
 const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.
-pub(crate) async fn publish(components: Arc<Components>) {
-    let node = AgentNode::new(Arc::clone(&components), ApiCaller::of(TokenSetting::Agent));
+pub(crate) async fn publish(node: AgentNode) {
+    let node = node.with_caller(ApiCaller::of(TokenSetting::Agent));
+    let gossip = &node.backends.cluster.gossip;
+    let name = gossip.own().name;
+    let registered = node.services().listed();
     let mut pause = Duration::ZERO;
     sleep(FIRST_AFTER).await;
     loop {
-        let members = u32::try_from(components.gossip.roster().len()).unwrap_or(u32::MAX);
+        let members = u32::try_from(gossip.roster().len()).unwrap_or(u32::MAX);
         sleep(pause + (SPREAD_PER_MEMBER * members).mul_f64(rand::random())).await;
         pause = pause.max(INTERVAL);
         let Some(own) = node.coordinate() else {
             return std::future::pending().await;
         };
         // Skip this round if the node is not in the catalog yet.
-        if !*components.registered.borrow() {
+        if !*registered.borrow() {
             continue;
         }
-        match update(&node, components.config.node_name.as_str(), own).await {
+        match update(&node, name.as_str(), own).await {
             Ok(true) => pause = INTERVAL_MAX.min(pause * 2),
             Ok(false) => pause = INTERVAL.max(pause / 2),
             Err(error) => debug!(target: "agent", %error, "cannot publish the network coordinate"),

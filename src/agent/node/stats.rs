@@ -5,6 +5,7 @@ use std::fmt::Display;
 
 use quorate_api::AccessControl as _;
 use quorate_api::fleet::Fleet;
+use quorate_cluster::peers::datacenters::Datacenters;
 use quorate_gossip::{Counters, KeyUse, ShownKeys};
 use quorate_http::{AutopilotReport, Stats};
 use quorate_raft::Status;
@@ -12,48 +13,55 @@ use quorate_server::protocol::cluster_version::cluster_version;
 use quorate_server::serve::local::Local;
 use quorate_services::Counts;
 
-use crate::components::Components;
-use crate::peers::datacenters::Datacenters;
+use super::Backends;
 
 /// The keys and values of one section of `quorate info`, such as `raft`.
 type Group = BTreeMap<String, String>;
 
 /// The current values of all sections.
-pub(crate) fn collect(components: &Components) -> Stats {
+pub(crate) fn collect(backends: &Backends) -> Stats {
     let mut stats = Stats::new();
-    stats.insert("agent".to_owned(), agent(components.services.counts()));
+    stats.insert(
+        "agent".to_owned(),
+        agent(backends.own_node.services.counts()),
+    );
     stats.insert("build".to_owned(), build());
-    stats.insert("runtime".to_owned(), runtime(components.host.cores()));
-    stats.insert("serf_lan".to_owned(), gossip(&components.gossip.counters()));
-    if let Some(shown) = components.gossip.shown_keys() {
+    stats.insert("runtime".to_owned(), runtime(backends.host.cores()));
+    stats.insert(
+        "serf_lan".to_owned(),
+        gossip(&backends.cluster.gossip.counters()),
+    );
+    if let Some(shown) = backends.cluster.gossip.shown_keys() {
         stats.insert("gossip_keys".to_owned(), keys(&shown));
     }
     let expiries = [
-        components.tls.expiry(),
-        components.settings.https().expiry(),
+        backends.settings.tls().expiry(),
+        backends.settings.https().expiry(),
     ];
     if let Some(first) = expiries.into_iter().flatten().min() {
-        let left = first.left(components.host.now_ms()).as_secs();
+        let left = first.left(backends.host.now_ms()).as_secs();
         stats.insert("tls".to_owned(), group([("certificate_expires_in", &left)]));
     }
-    stats.insert("quorate".to_owned(), quorate(components));
-    match components.raft() {
+    stats.insert("quorate".to_owned(), quorate(backends));
+    match backends.cluster.raft() {
         Some(raft) => {
             let node = raft.status();
-            stats.insert("consul".to_owned(), server(components, &node));
+            stats.insert("consul".to_owned(), server(backends, &node));
             stats.insert("raft".to_owned(), consensus(&node));
-            if let Some(report) = components.local().and_then(Local::health) {
+            if let Some(report) = backends.cluster.local().and_then(Local::health) {
                 stats.insert("autopilot".to_owned(), autopilot(&report));
             }
-            if let Some(summary) = components.local().and_then(Local::fleet) {
+            if let Some(summary) = backends.cluster.local().and_then(Local::fleet) {
                 stats.insert("fleet".to_owned(), fleet(&summary));
             }
-            stats.extend(
-                backup(&components.backups.report()).map(|section| ("backup".to_owned(), section)),
-            );
+            let backups = backends
+                .cluster
+                .local()
+                .and_then(|local| backup(&local.backups.report()));
+            stats.extend(backups.map(|section| ("backup".to_owned(), section)));
         }
         None => {
-            stats.insert("consul".to_owned(), client(components));
+            stats.insert("consul".to_owned(), client(backends));
         }
     }
     stats
@@ -110,32 +118,34 @@ fn tasks() -> usize {
     tokio::runtime::Handle::try_current().map_or(0, |handle| handle.metrics().num_alive_tasks())
 }
 
-fn quorate(components: &Components) -> Group {
-    let cluster = components
+fn quorate(backends: &Backends) -> Group {
+    let cluster = backends
+        .cluster
         .membership
         .cluster()
         .map_or_default(|id| id.to_string());
     let mut own = group([
         ("cluster_id", &cluster),
-        ("founding", &components.bootstrap_state()),
+        ("founding", &backends.health.bootstrap_state()),
     ]);
-    let replaces = components.membership.predecessors().to_string();
+    let replaces = backends.cluster.membership.predecessors().to_string();
     if !replaces.is_empty() {
         own.insert("replaces".to_owned(), replaces);
     }
-    if let Some(raft) = components.raft()
-        && components.membership.cluster().is_some()
+    if let Some(raft) = backends.cluster.raft()
+        && backends.cluster.membership.cluster().is_some()
     {
         let version = cluster_version(&raft.shared_state());
         own.insert("cluster_version".to_owned(), version.to_string());
     }
-    if let Some(count @ 1..) = components
+    if let Some(count @ 1..) = backends
+        .cluster
         .local()
         .map(|local| local.issuer().reduced_by_reload())
     {
         own.insert("nodes_reduced_by_reload".to_owned(), count.to_string());
     }
-    if let Some(server) = components.gossip.own().server() {
+    if let Some(server) = backends.cluster.gossip.own().server() {
         own.insert("raft_id".to_owned(), server.raft_id.to_string());
     }
     own
@@ -187,37 +197,44 @@ fn keys(shown: &ShownKeys) -> Group {
     group
 }
 
-fn acl(components: &Components) -> &'static str {
-    let policy = components.access.default_policy();
+fn acl(backends: &Backends) -> &'static str {
+    let policy = backends.credentials.access.default_policy();
     policy.map_or("disabled", |_| "enabled")
 }
 
-fn client(components: &Components) -> Group {
+fn client(backends: &Backends) -> Group {
     group([
-        ("acl", &acl(components)),
-        ("known_servers", &components.router.servers().len()),
+        ("acl", &acl(backends)),
+        ("known_servers", &backends.cluster.router.servers().len()),
         ("server", &"false"),
     ])
 }
 
-fn server(components: &Components, status: &Status) -> Group {
+fn server(backends: &Backends, status: &Status) -> Group {
     let leader = status
         .leader
         .as_ref()
         .map(|(_, peer)| peer.rpc_addr.to_string());
-    let known = components.router.datacenters().map(Datacenters::listed);
+    let known = backends
+        .cluster
+        .router
+        .datacenters()
+        .map(Datacenters::listed);
     let known = known.unwrap_or_default();
     let silent = known
         .iter()
         .skip(1)
         .filter(|datacenter| datacenter.is_silent())
         .count();
-    let (bytes, quota) = components.local().map_or_default(Local::size_and_quota);
+    let (bytes, quota) = backends
+        .cluster
+        .local()
+        .map_or_default(Local::size_and_quota);
     group([
         ("state_bytes", &bytes),
         ("state_quota", &quota),
-        ("acl", &acl(components)),
-        ("bootstrap", &components.config.bootstrap),
+        ("acl", &acl(backends)),
+        ("bootstrap", &backends.settings.now().bootstrap),
         ("known_datacenters", &known.len()),
         ("unreachable_datacenters", &silent),
         // Raft keeps the role without a quorum, but alerts count the servers that really lead.

@@ -10,19 +10,19 @@ use quorate_base::host::{Real, is_caused_by};
 use quorate_base::types::chain;
 use quorate_config::{ApiPlace, Config};
 use quorate_directory::Directory;
+use quorate_formation::address::{self, Cards as _};
+use quorate_formation::join::Sources;
+use quorate_formation::join::lookup::Lookup;
 use quorate_gossip::GossipError;
+use quorate_health::warnings::mistakes::risks::volatile_data;
 use tokio::time::timeout;
 
 use super::sources::Found;
 use super::{Check, CheckResult, Outcome, PATIENCE, Subject};
-use crate::address::{self, Cards as _};
 use crate::error::AgentError;
-use crate::join::Sources;
-use crate::join::lookup::Lookup;
 use crate::lifecycle::start::check_addresses;
 use crate::listeners::dns;
 use crate::settings::changed_files;
-use crate::warnings::mistakes::risks::volatile_data;
 
 /// Picks the address if no setting names it, and returns the reason for the choice.
 pub(super) async fn pick_address(

@@ -23,10 +23,9 @@ use quorate_base::host::{Host, Real, leaving_from};
 use quorate_base::types::chain;
 use quorate_config::{Config, Mode};
 use quorate_directory::Directory;
+use quorate_formation::join::Sources;
 use quorate_providers::{Io, Query};
 use tokio::time::timeout;
-
-use crate::join::Sources;
 
 pub use check_result::{Check, CheckResult, Outcome};
 pub use files::unread_environment;

@@ -13,6 +13,7 @@ use quorate_base::tls::{Fault, Tls};
 use quorate_base::types::{NodeId, chain};
 use quorate_config::ProofKind;
 use quorate_gossip::knock;
+use quorate_health::warnings::clocks;
 use quorate_server::protocol::call::{self, CallError};
 use quorate_server::rpc::{HelloError, Identity, Limits, Pool, RpcError};
 use tokio::sync::watch;
@@ -21,7 +22,6 @@ use tokio::time::timeout;
 use super::secret::Secrets;
 use super::sources::Found;
 use super::{Check, CheckResult, Outcome, Subject, enrolment};
-use crate::warnings::clocks;
 
 /// The time for a connection, and for an exchange on it. It allows one lost packet.
 const TIMEOUT: Duration = Duration::from_millis(2_500);

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::chain;
 use quorate_config::Config;
+use quorate_credentials::secret::{load as load_secret, load_tls};
 
 use super::{Check, CheckResult, Subject, patiently};
-use crate::lifecycle::secret::{load as load_secret, load_tls};
 
 pub(super) struct Secrets {
     /// The settings, with the content of the secret file.

@@ -3,28 +3,28 @@
 //! An invalid configuration changes nothing. Settings that need a restart raise a warning,
 //! whereas Consul ignores them silently.
 
-pub(crate) mod auto_reload;
+mod auto_reload;
 pub(crate) mod changed_files;
 pub(crate) mod moving;
 pub(crate) mod outcome;
-#[path = "../../credentials/secret/history.rs"]
-pub(crate) mod secret_history;
 
 use std::sync::Arc;
 
 use quorate_api::warnings::Warnings;
+use quorate_base::datadir::DataDir;
 use quorate_base::log::{error, info, warn};
 use quorate_base::telemetry::Level;
 use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::{Warning, WarningCode, join_with};
+use quorate_cluster::Cluster;
+use quorate_cluster::membership::gossip_keys;
 use quorate_config::{AclConfig, Config, DnsConfig, HttpConfig, JoinSource, Setting};
+use quorate_credentials::secret::history;
 use quorate_enrol::{Issuer, Rules};
+use quorate_formation::join::Sources;
 use quorate_gossip::Gossip;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
-
-use crate::join::Sources;
-use crate::membership::gossip_keys;
 
 /// The callbacks that a running agent uses to reload its configuration and change the log level.
 pub struct Reloader {
@@ -92,6 +92,11 @@ impl Settings {
     /// The current settings.
     pub(crate) fn now(&self) -> Arc<Config> {
         Arc::clone(&self.now.borrow())
+    }
+
+    /// The certificates of the server port.
+    pub(crate) const fn tls(&self) -> &Tls {
+        &self.tls
     }
 
     /// The certificates of the API.
@@ -225,12 +230,39 @@ impl Settings {
         let Some((path, data_dir)) = next.secret.file.as_ref().zip(next.data_dir.as_ref()) else {
             return;
         };
-        let file = secret_history::read_file(path).and_then(|bytes| ClusterSecret::parse(&bytes));
+        let file = history::read_file(path).and_then(|bytes| ClusterSecret::parse(&bytes));
         let why = file.map_or_else(Some, |file| {
-            secret_history::refusal_of_secret(data_dir, &file).map(str::to_owned)
+            history::refusal_of_secret(data_dir, &file).map(str::to_owned)
         });
-        let warning = why.map(|why| secret_history::unusable(next, &why));
+        let warning = why.map(|why| history::unusable(next, &why));
         self.warnings.set(WarningCode::SecretFileUnusable, warning);
+    }
+}
+
+/// Starts the tasks that watch the files, and that pass reloaded limits on.
+pub(crate) fn start(settings: &Arc<Settings>, cluster: &Cluster, dir: &DataDir) {
+    let config = settings.now();
+    let tasks = &cluster.tasks;
+    if config.auto_reload_config {
+        tasks.spawn("auto-reload", auto_reload::watch(Arc::clone(settings)));
+    }
+    if !config.files.is_empty() {
+        tasks.spawn(
+            "changed-files",
+            changed_files::watch(Arc::clone(settings), dir.clone()),
+        );
+    }
+    cluster.router.limiter.configure(config.rates);
+    tasks.spawn("limits", follow_limits(cluster.clone(), settings.watch()));
+}
+
+async fn follow_limits(cluster: Cluster, mut settings: watch::Receiver<Arc<Config>>) {
+    while settings.changed().await.is_ok() {
+        let config = Arc::clone(&settings.borrow_and_update());
+        cluster.router.limiter.configure(config.rates);
+        if let Some(raft) = cluster.raft() {
+            raft.compact_after(config.raft_snapshot_threshold, config.raft_trailing_logs);
+        }
     }
 }
 

@@ -9,9 +9,9 @@ use quorate_base::host::{Host as _, Real, interface_of, run_blocking, sleep_to_t
 use quorate_base::log::{info, warn};
 use quorate_base::types::WarningCode;
 use quorate_config::{ApiPlace, Config};
+use quorate_formation::address::local_addresses;
 use tokio::time::Instant;
 
-use crate::address::local_addresses;
 use crate::settings::Reloader;
 
 /// How often the machine's other addresses are noted.

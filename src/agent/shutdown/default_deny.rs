@@ -1,42 +1,41 @@
 //! Keeps a server that has lost its ACL settings from opening a cluster that denies by default
 //! (ADR 38). Such a server stops, or at least gives up the leadership.
 
-use std::sync::Arc;
-
-use quorate_api::warnings::TICK;
+use quorate_api::warnings::{TICK, Warnings};
 use quorate_base::acl::DefaultPolicy;
+use quorate_base::datadir::DataDir;
 use quorate_base::host::sleep_to_tick;
 use quorate_base::log::warn;
 use quorate_base::types::{Warning, WarningCode};
+use quorate_cluster::{Cluster, End};
 use quorate_raft::Status;
 use quorate_server::serve::acl::agreement;
 
-use crate::components::Components;
-use crate::error::{AgentError, End};
+use crate::error::AgentError;
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(components: Arc<Components>) {
+pub(crate) async fn run(cluster: Cluster, dir: DataDir, warnings: Warnings) {
     loop {
         sleep_to_tick(TICK).await;
-        compare_policies(&components).await;
+        compare_policies(&cluster, &dir, &warnings).await;
     }
 }
 
 /// Warns about servers with another default policy, and stops a server that would open its cluster.
-async fn compare_policies(components: &Components) -> Option<()> {
-    let guard = components.local()?.guard();
+async fn compare_policies(cluster: &Cluster, dir: &DataDir, warnings: &Warnings) -> Option<()> {
+    let guard = cluster.local()?.guard();
     let found = guard
-        .compare(&components.gossip, components.router.pool())
+        .compare(&cluster.gossip, cluster.router.pool())
         .await?;
     if found.must_stop {
         // If the record cannot be written, the next start ends here too.
-        drop(components.dir.work(agreement::remember_deny).await);
+        drop(dir.work(agreement::remember_deny).await);
         let end = End::Failed(AgentError::AclPolicyMissing.to_string());
-        let _already_ending = components.end.try_send(end);
+        cluster.tasks.end_agent(end);
     }
     if found.must_not_lead {
-        hand_over(components).await;
+        hand_over(cluster).await;
     }
     let words = |policy| match policy {
         None => "enforces no ACLs",
@@ -58,14 +57,13 @@ async fn compare_policies(components: &Components) -> Option<()> {
              most permissive one serves its copy of the data.",
         )
     });
-    let warnings = &components.why.warnings;
     warnings.set_from("default policy", WarningCode::ServersDiffer, warning);
     Some(())
 }
 
 /// If this server leads, hands the leadership to a voter that enforces ACLs.
-async fn hand_over(components: &Components) -> Option<()> {
-    let (raft, guard) = (components.raft()?, components.local()?.guard());
+async fn hand_over(cluster: &Cluster) -> Option<()> {
+    let (raft, guard) = (cluster.raft()?, cluster.local()?.guard());
     let status = Some(raft.status()).filter(Status::is_leader)?;
     let to = status.voters().find(|voter| {
         voter.last_answer.is_some_and(|ago| ago < TICK)

@@ -25,12 +25,14 @@ use std::sync::Arc;
 use quorate_base::datadir::DataDir;
 use quorate_base::log::warn;
 use quorate_base::types::{NodeId, RaftId, chain};
+use quorate_cluster::{Cluster, End};
+use quorate_config::Config;
+use quorate_enrol::Joiner;
 use quorate_gossip::{Conflict, ConflictKind, RefusedBy, SeenConflict};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::components::Components;
-use crate::error::{AgentError, End};
+use crate::error::AgentError;
 
 const RECORD: &str = "duplicate";
 
@@ -71,22 +73,27 @@ pub(crate) fn check(dir: &DataDir, node_id: NodeId, raft_id: RaftId) -> Result<(
 
 /// Shuts the agent down if it turns out to run on a copy of a live member's data directory. Runs
 /// until that happens or gossip shuts down.
-pub(crate) async fn run(components: Arc<Components>) {
-    let Some(conflict) = until_certain(&components).await else {
+pub(crate) async fn run(
+    cluster: Cluster,
+    config: Arc<Config>,
+    dir: DataDir,
+    joiner: Option<Arc<Joiner>>,
+) {
+    let Some(conflict) = until_certain(&cluster).await else {
         return;
     };
-    let (dir, end) = (&components.dir, &components.end);
-    let is_id_configured = components.config.node_id.is_some();
-    if let Some(joiner) = &components.joiner
+    let dir = &dir;
+    let is_id_configured = config.node_id.is_some();
+    if let Some(joiner) = &joiner
         && joiner.stored.context.borrow().machine.is_some()
         && !is_id_configured
         && joiner.stored.give_up_key().await.is_ok()
     {
         warn!(target: "agent", error = %conflict, "this data directory is a copy of a live agent's, so this machine has to enrol by itself");
-        let _already_ending = end.try_send(End::Restart);
+        cluster.tasks.end_agent(End::Restart);
         return;
     }
-    let own = components.gossip.own();
+    let own = cluster.gossip.own();
     let mut advice = advice(is_id_configured, dir);
     // A blank server with a configured id may be a replacement that has started early.
     if let Some(server) = own.server()
@@ -105,13 +112,13 @@ pub(crate) async fn run(components: Arc<Components>) {
         }
     }
     let why = format!("node-id-conflict: {conflict}; {advice}");
-    let _already_ending = end.try_send(End::Failed(why));
+    cluster.tasks.end_agent(End::Failed(why));
 }
 
 /// Returns the conflict that shows this agent to be the copy, or `None` once gossip has shut down.
-async fn until_certain(components: &Components) -> Option<Conflict> {
-    let (gossip, raft) = (&components.gossip, components.raft());
-    let mut evidence = components.evidence.clone();
+async fn until_certain(cluster: &Cluster) -> Option<Conflict> {
+    let (gossip, raft) = (&cluster.gossip, cluster.raft());
+    let mut evidence = cluster.evidence.clone();
     let mut conflicts = gossip.conflicts();
     let mut members = gossip.watch_servers();
     let mut first_round_ended = None;

@@ -7,17 +7,17 @@
 
 use std::sync::Arc;
 
+use quorate_base::datadir::DataDir;
 use quorate_base::log::warn;
 use quorate_base::types::Announcement;
+use quorate_cluster::{Cluster, End};
 use quorate_gossip::{Conflict, ConflictKind, Gossip, RefusedBy};
 
-use crate::components::Components;
-use crate::error::End;
-
 /// Runs until it asks for the restart, or gossip shuts down.
-pub(crate) async fn run(components: Arc<Components>) {
-    let (gossip, dir) = (&components.gossip, &components.dir);
-    let (mut conflicts, own) = (gossip.conflicts(), gossip.own());
+pub(crate) async fn run(cluster: Cluster, dir: DataDir) {
+    let gossip = &cluster.gossip;
+    let mut conflicts = gossip.conflicts();
+    let own = gossip.own();
     conflicts.mark_changed();
     while conflicts.changed().await.is_ok() {
         let seen = Arc::clone(&conflicts.borrow_and_update());
@@ -32,7 +32,7 @@ pub(crate) async fn run(components: Arc<Components>) {
                 Ok(()) => {
                     warn!(target: "agent", %addr,
                         "a former process with this node id has a later start time; restarting to replace it");
-                    let _already_ending = components.end.try_send(End::Restart);
+                    cluster.tasks.end_agent(End::Restart);
                     return;
                 }
                 Err(error) => warn!(target: "agent", %error, "cannot store the generation"),

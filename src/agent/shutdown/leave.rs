@@ -18,14 +18,14 @@ use quorate_base::datadir::DataDir;
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{MemberStatus, RaftId, Reason, chain, short_list};
+use quorate_cluster::End;
+use quorate_cluster::voters::{peers, servers};
 use quorate_http::NodeError;
 use quorate_raft::Raft;
 use quorate_server::protocol::call;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::components::Components;
-use crate::error::End;
-use crate::server::autopilot::{peers, servers};
+use super::Departure;
 
 /// How often a leaving server asks whether it has been removed from raft.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -51,7 +51,7 @@ const LAST_VOTER_STAYS: Duration = Duration::from_millis(500);
 /// The time and cause of the last failed leadership transfer, if any.
 type NotHandedOver = Option<(Instant, String)>;
 
-impl Components {
+impl Departure {
     /// Leaves the cluster: transfers leadership, notifies all members, and waits to be removed from
     /// raft. Returns one line describing each step.
     ///
@@ -60,25 +60,25 @@ impl Components {
     /// server can take over from the only voter (nothing is changed), or if the server has left gossip but is still a voter.
     pub(crate) async fn leave(&self, force: bool) -> Result<Vec<String>, NodeError> {
         let mut silent = BTreeSet::new();
-        if let Some(raft) = self.raft().filter(|_| !force) {
+        if let Some(raft) = self.cluster.raft().filter(|_| !force) {
             silent = self.check_remaining_quorum(raft).await?;
             self.find_relief(raft, &silent).await?;
         }
-        info!(target: "agent", is_server = self.is_server(), "starting leave");
+        info!(target: "agent", is_server = self.cluster.is_server(), "starting leave");
         self.why.leave();
         let mut failed = None;
-        if let Some(raft) = self.raft() {
+        if let Some(raft) = self.cluster.raft() {
             self.hand_over(raft, Outlook::Stops, &mut failed).await;
         }
         self.why.note_step("notifying the other members".to_owned());
-        self.gossip.leave().await;
+        self.cluster.gossip.leave().await;
         self.why.note_step("left the gossip pool".to_owned());
         let is_out = self.wait_until_removed(failed, &silent).await;
         if is_out {
             self.remember_leave().await;
         }
         // If the receiver is gone, the agent is already stopping.
-        let _already_ending = self.end.try_send(End::Left);
+        self.cluster.tasks.end_agent(End::Left);
         if is_out || force {
             return Ok(self.why.stages());
         }
@@ -93,7 +93,7 @@ impl Components {
     /// that do not answer.
     async fn check_remaining_quorum(&self, raft: &Raft) -> Result<BTreeSet<RaftId>, NodeError> {
         let alive = self.others(raft, &BTreeSet::new());
-        let servers = servers(&self.gossip.servers());
+        let servers = servers(&self.cluster.gossip.servers());
         let servers = self.answering(servers, raft.status().id).await;
         let status = raft.status();
         if let Some(breaks) = breaks_quorum(status.id, &peers(&status), &servers) {
@@ -105,7 +105,7 @@ impl Components {
 
     /// The other servers that are alive in gossip, except those in `without`.
     fn others(&self, raft: &Raft, without: &BTreeSet<RaftId>) -> Vec<Server> {
-        let (own, mut servers) = (raft.status().id, servers(&self.gossip.servers()));
+        let (own, mut servers) = (raft.status().id, servers(&self.cluster.gossip.servers()));
         servers.retain(|it| {
             it.status == MemberStatus::Alive && it.raft_id != own && !without.contains(&it.raft_id)
         });
@@ -143,10 +143,16 @@ impl Components {
     /// status is not enough: gossip takes ten seconds to detect a hung process, and never notices a
     /// closed RPC port.
     async fn answering(&self, servers: Vec<Server>, own: RaftId) -> Vec<Server> {
-        let now = self.peers.now();
+        let now = self.cluster.peers.now();
         let asked = servers.into_iter().map(|mut server| async move {
             let is_other = server.status == MemberStatus::Alive && server.raft_id != own;
-            if is_other && !self.peers.answers(server.raft_id, server.addr, now).await {
+            if is_other
+                && !self
+                    .cluster
+                    .peers
+                    .answers(server.raft_id, server.addr, now)
+                    .await
+            {
                 server.status = MemberStatus::Failed;
             }
             server
@@ -202,7 +208,9 @@ impl Components {
         mut failed: NotHandedOver,
         silent: &BTreeSet<RaftId>,
     ) -> bool {
-        let Some(raft) = self.raft() else { return true };
+        let Some(raft) = self.cluster.raft() else {
+            return true;
+        };
         let own = raft.status().id;
         let leaving = Mutex::new(BTreeSet::new());
         let is_last = || {
@@ -256,7 +264,7 @@ impl Components {
 
     /// Gives servers that have left time to ask whether they were removed.
     async fn stay_for_removed(&self, own: RaftId) {
-        let servers = servers(&self.gossip.servers());
+        let servers = servers(&self.cluster.gossip.servers());
         if servers.iter().any(|server| server.raft_id != own) {
             sleep(LAST_VOTER_STAYS).await;
         }
@@ -272,7 +280,11 @@ impl Components {
         loop {
             let others = self.others(raft, &lock(leaving));
             let asked = others.iter().map(|server| async move {
-                let reason = self.peers.ask_reason(server.raft_id, server.addr).await;
+                let reason = self
+                    .cluster
+                    .peers
+                    .ask_reason(server.raft_id, server.addr)
+                    .await;
                 if reason == Some(Reason::Leaving) {
                     lock(leaving).insert(server.raft_id);
                 }
@@ -284,7 +296,7 @@ impl Components {
 
     /// Whether every other voter and live server is known to leave. No quorum is needed then.
     fn do_all_leave(&self, raft: &Raft, leaving: &BTreeSet<RaftId>) -> bool {
-        let (status, servers) = (raft.status(), servers(&self.gossip.servers()));
+        let (status, servers) = (raft.status(), servers(&self.cluster.gossip.servers()));
         let leaves = |id: RaftId| {
             let mut known = servers.iter().filter(|server| server.raft_id == id);
             let is_leaving = |server: &Server| {
@@ -316,7 +328,7 @@ impl Components {
     /// Whether the server at `addr` leads a configuration without `own`. A leader shows another server
     /// its configuration only once that is committed.
     async fn leads_without(&self, addr: SocketAddr, own: RaftId) -> bool {
-        let (caller, pool) = (ApiCaller::server(), self.router.pool());
+        let (caller, pool) = (ApiCaller::server(), self.cluster.router.pool());
         let asked = call::raft_configuration(false).send_for(&caller, pool, addr, ANSWER_TIMEOUT);
         asked.await.is_ok_and(|found| {
             // A leader that has lost its quorum names none, and its configuration may be outdated.

@@ -10,7 +10,7 @@ use quorate_raft::{Raft, TransferError};
 use quorate_server::protocol::call;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::components::Components;
+use super::Departure;
 
 /// How long the leader may take to move the votes.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
@@ -18,11 +18,11 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 const ASKING_TIME: Duration = Duration::from_secs(2);
 const ASKING_PAUSE: Duration = Duration::from_millis(100);
 
-impl Components {
+impl Departure {
     /// Hands leadership over, if this server leads and another voter outlasts its outlook `own`.
     /// Returns `false` if that has failed.
     pub(crate) async fn step_down(&self, own: Outlook) -> bool {
-        if let Some(raft) = self.raft()
+        if let Some(raft) = self.cluster.raft()
             && raft.status().is_leader()
             && let Err(error) = self.pass_leadership(raft, own).await
             && !matches!(error, TransferError::NoTarget)
@@ -35,13 +35,14 @@ impl Components {
 
     /// Steps down, and tells the leader of the stop, so that it can move the vote.
     pub(crate) async fn announce_stop(&self) {
-        let Some(raft) = self.raft() else { return };
+        let Some(raft) = self.cluster.raft() else {
+            return;
+        };
         let own = raft.status().id;
         let expected = self
-            .config
             .bootstrap_expect
             .and_then(|count| count.try_into().ok());
-        let members = self.gossip.servers();
+        let members = self.cluster.gossip.servers();
         let running: Vec<_> = alive_servers(&members)
             .map(|(_, role)| role.raft_id)
             .collect();
@@ -51,12 +52,12 @@ impl Components {
         loop {
             if may_be_spared
                 && raft.status().is_leader()
-                && let Some(local) = self.local()
+                && let Some(local) = self.cluster.local()
             {
                 // New servers get their votes first, so that one of them can lead.
                 let announced = local
                     .stopping_servers
-                    .announce(own, self.gossip.own().generation);
+                    .announce(own, self.cluster.gossip.own().generation);
                 drop(timeout(CONFIRM_TIMEOUT, announced).await);
             }
             self.step_down(Outlook::Stops).await;
@@ -76,7 +77,7 @@ impl Components {
     async fn tell_leader(&self, raft: &Raft) {
         let status = raft.status();
         if let Some((_, leader)) = status.leader.filter(|(id, _)| *id != status.id) {
-            let pool = self.router.pool();
+            let pool = self.cluster.router.pool();
             let told = call::stopping(status.id).send(pool, leader.rpc_addr, CONFIRM_TIMEOUT);
             let _the_caller_looks_at_the_votes = told.await;
         }

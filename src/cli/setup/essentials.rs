@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use quorate_agent::is_member;
 use quorate_base::acl::DefaultPolicy;
 use quorate_base::types::join_with;
+use quorate_cluster::membership::cluster_id::is_member;
 use quorate_config::{Config, JoinRule, Mode, ProofKind};
 use serde::{Deserialize, Serialize};
 

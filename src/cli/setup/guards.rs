@@ -5,10 +5,10 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
-use quorate_agent::refusal_of_secret;
 use quorate_base::host::why_not_bound;
 use quorate_base::tls::ClusterSecret;
 use quorate_config::{ApiPlace, CommandLine, Config, Mode};
+use quorate_credentials::secret::history::refusal_of_secret;
 
 use super::CONFIG_DIR;
 use super::change::{File, Kind};

@@ -211,7 +211,7 @@ async fn install_or_undo(
 /// Whether the data directory of these settings belongs to a member of a cluster.
 fn is_member(config: &Config) -> bool {
     let data_dir = config.data_dir.as_deref();
-    data_dir.is_some_and(quorate_agent::is_member)
+    data_dir.is_some_and(quorate_cluster::membership::cluster_id::is_member)
 }
 
 fn is_route(change: &Change) -> bool {

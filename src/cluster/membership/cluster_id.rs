@@ -11,12 +11,14 @@ use quorate_gossip::Gossip;
 use quorate_gossip::members::alive_servers;
 use tokio::sync::{Mutex, watch};
 
+use super::member_log::Departures;
+
 /// Name of the record that stores the cluster id in the data directory.
-pub(crate) const RECORD: &str = "cluster";
+pub const RECORD: &str = "cluster";
 /// Name of the record of the clusters that this agent's cluster replaces.
-pub(crate) const PREDECESSORS: &str = "predecessors";
+pub const PREDECESSORS: &str = "predecessors";
 /// Name of the record that carries [`Membership::strays`] over a restart within the process.
-pub(crate) const STRAYS: &str = "strays";
+pub const STRAYS: &str = "strays";
 
 /// Whether the agent of this data directory has joined a cluster. The agent may be running.
 pub fn is_member(data_dir: &std::path::Path) -> bool {
@@ -24,7 +26,7 @@ pub fn is_member(data_dir: &std::path::Path) -> bool {
 }
 
 /// Adds to the stored predecessors, and returns all of them. Does blocking I/O.
-pub(crate) fn store_predecessors(
+pub fn store_predecessors(
     dir: &DataDir,
     more: &Predecessors,
 ) -> Result<Predecessors, DataDirError> {
@@ -47,24 +49,23 @@ pub(crate) fn take_strays(dir: &DataDir) -> Result<BTreeSet<ClusterId>, DataDirE
 /// Holds the id of the cluster that this agent belongs to. Once set, the id does not change
 /// while the agent runs.
 #[derive(Debug)]
-pub(crate) struct Membership {
+pub struct Membership {
     dir: DataDir,
     cluster: watch::Sender<Option<ClusterId>>,
     predecessors: watch::Sender<Predecessors>,
     /// The clusters whose clients this server has ignored in order to restore its store's backup.
-    pub(crate) strays: BTreeSet<ClusterId>,
+    pub strays: BTreeSet<ClusterId>,
     /// Serialises updates, so that the values on disk and in memory agree.
     writing: Mutex<()>,
     /// Whether the agent left the cluster in its last run, and has had no leader since.
-    pub(crate) has_left: AtomicBool,
-    /// Whether the data directory may have a succession that this server has to finish before it
-    /// restarts. Locked while that record is read or written.
-    pub(crate) is_succession_due: Mutex<bool>,
+    pub has_left: AtomicBool,
+    /// The members that have left lately.
+    pub departures: Departures,
 }
 
 impl Membership {
     /// Creates the membership. `cluster` is the id stored by an earlier run, if there is one.
-    pub(crate) fn new(dir: DataDir, cluster: Option<ClusterId>) -> Self {
+    pub fn new(dir: DataDir, cluster: Option<ClusterId>) -> Self {
         Self {
             dir,
             cluster: watch::Sender::new(cluster),
@@ -72,7 +73,7 @@ impl Membership {
             strays: BTreeSet::new(),
             writing: Mutex::new(()),
             has_left: AtomicBool::new(false),
-            is_succession_due: Mutex::new(true),
+            departures: Departures::default(),
         }
     }
 
@@ -80,31 +81,31 @@ impl Membership {
     ///
     /// # Errors
     /// If the record exists and cannot be read.
-    pub(crate) fn remembered(dir: &DataDir) -> Result<Option<ClusterId>, DataDirError> {
+    pub fn remembered(dir: &DataDir) -> Result<Option<ClusterId>, DataDirError> {
         dir.load(RECORD)
     }
 
     /// The cluster, if there is one yet.
-    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+    pub fn cluster(&self) -> Option<ClusterId> {
         *self.cluster.borrow()
     }
 
     /// The clusters that this agent's cluster replaces.
-    pub(crate) fn predecessors(&self) -> Predecessors {
+    pub fn predecessors(&self) -> Predecessors {
         self.predecessors.borrow().clone()
     }
 
     /// Whether the clients of `cluster` no longer keep this server from bootstrapping.
-    pub(crate) fn disregards(&self, cluster: ClusterId) -> bool {
+    pub fn disregards(&self, cluster: ClusterId) -> bool {
         self.predecessors.borrow().contains(cluster) || self.strays.contains(&cluster)
     }
 
-    pub(crate) fn watch_predecessors(&self) -> watch::Receiver<Predecessors> {
+    pub fn watch_predecessors(&self) -> watch::Receiver<Predecessors> {
         self.predecessors.subscribe()
     }
 
     /// Adds to the predecessors on disk, and then loads all of them.
-    pub(crate) async fn add_predecessors(&self, more: Predecessors) -> Result<(), DataDirError> {
+    pub async fn add_predecessors(&self, more: Predecessors) -> Result<(), DataDirError> {
         let _one_writer = self.writing.lock().await;
         let all = self.dir.work(move |dir| store_predecessors(dir, &more));
         self.predecessors.send_replace(all.await?);
@@ -112,7 +113,7 @@ impl Membership {
     }
 
     /// Subscribes to the cluster id, which changes when this agent joins a cluster.
-    pub(crate) fn watch(&self) -> watch::Receiver<Option<ClusterId>> {
+    pub fn watch(&self) -> watch::Receiver<Option<ClusterId>> {
         self.cluster.subscribe()
     }
 
@@ -120,7 +121,7 @@ impl Membership {
     ///
     /// # Errors
     /// If the disk write fails; nothing has changed then.
-    pub(crate) async fn enter(&self, cluster: ClusterId) -> Result<(), DataDirError> {
+    pub async fn enter(&self, cluster: ClusterId) -> Result<(), DataDirError> {
         let _one_writer = self.writing.lock().await;
         if self.cluster().is_some() {
             return Ok(());
@@ -135,7 +136,7 @@ impl Membership {
 }
 
 /// Tells gossip which cluster this agent is in, whenever that changes.
-pub(crate) async fn announce(mut cluster: watch::Receiver<Option<ClusterId>>, gossip: Gossip) {
+pub async fn announce(mut cluster: watch::Receiver<Option<ClusterId>>, gossip: Gossip) {
     cluster.mark_changed();
     while cluster.changed().await.is_ok() {
         let now = *cluster.borrow_and_update();
@@ -150,7 +151,7 @@ pub(crate) async fn announce(mut cluster: watch::Receiver<Option<ClusterId>>, go
 /// The cluster id that the live servers announce, if they all agree.
 ///
 /// A client adopts this cluster. If the servers announce two clusters, it adopts neither.
-pub(crate) fn candidate(members: &[Member]) -> Option<ClusterId> {
+pub fn candidate(members: &[Member]) -> Option<ClusterId> {
     let mut clusters = alive_servers(members).filter_map(|(member, _)| member.info.cluster);
     let first = clusters.next()?;
     clusters.all(|other| other == first).then_some(first)

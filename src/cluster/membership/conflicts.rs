@@ -21,7 +21,7 @@ use super::evidence::Evidence;
 
 /// How long the agent keeps reporting a refused join. This is three times the default interval
 /// between join attempts.
-pub(crate) const FRESH: Duration = Duration::from_secs(90);
+pub const FRESH: Duration = Duration::from_secs(90);
 
 /// If this agent has refused another agent's join only once, the conflict is reported for this
 /// long. The time is short because the report must clear within 10 s after an operator stops the
@@ -34,7 +34,7 @@ const REFUSED_AGENT_TTL_MAX: Duration = Duration::from_secs(40);
 
 /// How long a TLS error is reported after it last happened. Agents connect to servers every few
 /// seconds, so a persistent error recurs within this time.
-pub(crate) const TLS_FRESH: Duration = Duration::from_secs(20);
+pub const TLS_FRESH: Duration = Duration::from_secs(20);
 
 /// How long a new agent may spend trying its own `retry_join` entries. After that, a cluster may
 /// add the agent as a member. The entries come first because they may point to a different cluster.
@@ -45,7 +45,7 @@ const SOURCES_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Explains why this agent cannot join, if its node id or name was recently rejected. Returns
 /// `None` once the agent has joined other members.
-pub(crate) fn refusal(gossip: &Gossip) -> Option<Readiness> {
+pub fn refusal(gossip: &Gossip) -> Option<Readiness> {
     if !gossip.is_alone() {
         return None;
     }
@@ -62,7 +62,7 @@ pub(crate) fn refusal(gossip: &Gossip) -> Option<Readiness> {
 
 /// Describes the agents whose join was recently refused because of their node id, name or
 /// datacenter. Each is listed once, most recent first, with advice for the operator.
-pub(crate) fn refused_agents(gossip: &Gossip) -> Vec<Readiness> {
+pub fn refused_agents(gossip: &Gossip) -> Vec<Readiness> {
     let conflicts = gossip.conflicts();
     let seen = Arc::clone(&conflicts.borrow());
     let mut reported = BTreeSet::new();
@@ -77,7 +77,7 @@ pub(crate) fn refused_agents(gossip: &Gossip) -> Vec<Readiness> {
 }
 
 /// The agents that were refused for `kind` within `period`, even if they have stopped since.
-pub(crate) fn kept_out(gossip: &Gossip, kind: ConflictKind, period: Duration) -> BTreeSet<String> {
+pub fn kept_out(gossip: &Gossip, kind: ConflictKind, period: Duration) -> BTreeSet<String> {
     let (conflicts, roster) = (Arc::clone(&gossip.conflicts().borrow()), gossip.roster());
     let is_in = |addr| {
         let mut members = roster.iter();
@@ -93,7 +93,7 @@ pub(crate) fn kept_out(gossip: &Gossip, kind: ConflictKind, period: Duration) ->
 }
 
 /// The addresses of the members that were refused as duplicates, and turned out to have moved.
-pub(crate) fn moved(gossip: &Gossip) -> Vec<String> {
+pub fn moved(gossip: &Gossip) -> Vec<String> {
     let seen = Arc::clone(&gossip.conflicts().borrow());
     let moved = seen.iter().filter(|it| has_moved(gossip, &it.conflict));
     moved
@@ -154,7 +154,7 @@ fn describe(conflict: &Conflict) -> Readiness {
 
 /// Returns a recent conflict, such as a duplicate node name, to explain why this agent has not been
 /// able to join `cluster`. Returns `None` if gossip already lists a member of `cluster`.
-pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Readiness> {
+pub fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Readiness> {
     let members = gossip.roster();
     let is_of_it = |member: &Member| member.info.cluster == Some(cluster);
     let refused = latest(gossip, FRESH, |seen| is_identity_conflict(&seen.conflict));
@@ -163,7 +163,7 @@ pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Readiness> 
 
 /// Reports that this agent cannot choose a cluster to join, because it has met members of two
 /// different clusters.
-pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Readiness> {
+pub fn ambiguity(gossip: &Gossip) -> Option<Readiness> {
     if !gossip.counters().is_torn {
         return None;
     }
@@ -175,21 +175,21 @@ pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Readiness> {
 
 /// Waits until this agent has made one join attempt through every source: `retry_join`,
 /// `start_join` and the addresses saved by its previous run. Gives up after `SOURCES_DEADLINE`.
-pub(crate) async fn sources_tried(mut evidence: watch::Receiver<Evidence>) {
+pub async fn sources_tried(mut evidence: watch::Receiver<Evidence>) {
     let heard = evidence.wait_for(|evidence| evidence.is_first_round_over);
     let _done_or_timed_out = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
 }
 
 /// Allows other agents to add this agent to their cluster. First waits until this agent has tried
 /// its own `retry_join` entries, because those entries may point to a different cluster.
-pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
+pub async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
     sources_tried(evidence).await;
     gossip.open();
 }
 
 /// Describes the latest TLS error, unless it is older than `TLS_FRESH`. Looks at incoming
 /// connections if `is_caller` is true, and at outgoing connections otherwise.
-pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Readiness> {
+pub fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Readiness> {
     let troubles = tls.troubles(TLS_FRESH);
     let mut troubles = troubles
         .iter()

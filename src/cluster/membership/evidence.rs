@@ -13,43 +13,43 @@ use quorate_gossip::members::alive;
 /// Each address may be a server, so the bootstrap protocol checks this record before creating a
 /// cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Evidence {
+pub struct Evidence {
     /// The addresses that the join sources currently resolve to.
-    pub(crate) listed: BTreeSet<SocketAddr>,
+    pub listed: BTreeSet<SocketAddr>,
     /// Addresses at which an agent responded, including this agent itself.
-    pub(crate) reached: BTreeSet<SocketAddr>,
+    pub reached: BTreeSet<SocketAddr>,
     /// The listed addresses at which a join attempt has ended, in whatever way.
-    pub(crate) tried: BTreeSet<SocketAddr>,
+    pub tried: BTreeSet<SocketAddr>,
     /// Whether one of the join sources is a provider.
-    pub(crate) has_provider: bool,
+    pub has_provider: bool,
     /// A provider, if there is one and none has listed an address of this agent.
-    pub(crate) provider_lacking_self: Option<String>,
+    pub provider_lacking_self: Option<String>,
     /// The machines that the sources have described, each with all its addresses.
-    pub(crate) machines: BTreeSet<Addresses>,
+    pub machines: BTreeSet<Addresses>,
     /// The names of the join sources that are not fully resolved yet.
-    pub(crate) open_sources: BTreeSet<String>,
+    pub open_sources: BTreeSet<String>,
     /// The names of the providers whose last answer lacked a part, such as a zone.
-    pub(crate) partial_sources: BTreeSet<String>,
+    pub partial_sources: BTreeSet<String>,
     /// The machines that a provider has shown as starting, stopped or being deleted, and still lists.
-    pub(crate) awaited: Instances,
+    pub awaited: Instances,
     /// Whether this agent has looked up every join source and tried to join the resulting addresses
     /// at least once.
-    pub(crate) is_first_round_over: bool,
+    pub is_first_round_over: bool,
 }
 
 /// Machines by their names in messages.
-pub(crate) type Instances = BTreeMap<String, Instance>;
+pub type Instances = BTreeMap<String, Instance>;
 
 /// A machine that a provider lists.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Instance {
+pub struct Instance {
     /// Its name, unless another machine of the answer has the same.
-    pub(crate) name: Option<String>,
-    pub(crate) addresses: Addresses,
+    pub name: Option<String>,
+    pub addresses: Addresses,
     /// Why its agent may not answer, such as `is Pending`; `None` if it runs.
-    pub(crate) why_awaited: Option<String>,
+    pub why_awaited: Option<String>,
     /// A command after which the provider leaves it out.
-    pub(crate) command: Option<String>,
+    pub command: Option<String>,
 }
 
 impl Instance {
@@ -62,7 +62,7 @@ impl Instance {
 
 /// Updates the `awaited` machines of a source with those that it has `listed` now. A machine stays
 /// for as long as it is listed, because a cloud calls it running well before its agent answers.
-pub(crate) fn note_awaited(awaited: &mut Instances, listed: Instances, is_partial: bool) {
+pub fn note_awaited(awaited: &mut Instances, listed: Instances, is_partial: bool) {
     awaited.retain(|label, _| is_partial || listed.contains_key(label));
     for (label, mut instance) in listed {
         let before = awaited.remove(&label);
@@ -75,7 +75,7 @@ pub(crate) fn note_awaited(awaited: &mut Instances, listed: Instances, is_partia
 
 impl Evidence {
     /// Takes from `later` only what can hold a bootstrap back. Returns whether any of it was new.
-    pub(crate) fn add_doubts(&mut self, later: &Self) -> bool {
+    pub fn add_doubts(&mut self, later: &Self) -> bool {
         let size = |all: &Self| all.listed.len() + all.partial_sources.len() + all.awaited.len();
         let before = size(self);
         self.listed.extend(&later.listed);
@@ -87,14 +87,14 @@ impl Evidence {
 
     /// Those of the `silent` machines that this agent has yet to try. One of them may be about to
     /// answer with a cluster.
-    pub(crate) fn untried(&self, silent: &BTreeSet<Address>) -> BTreeSet<String> {
+    pub fn untried(&self, silent: &BTreeSet<Address>) -> BTreeSet<String> {
         let untried = self.listed.difference(&self.tried);
         let untried = untried.filter(|addr| silent.contains(&Address::from(**addr)));
         untried.map(ToString::to_string).collect()
     }
 
     /// A provider that lacks this agent's machine, which may also be listed as one that is starting.
-    pub(crate) fn unlisted_by(&self, own: &Announcement) -> Option<String> {
+    pub fn unlisted_by(&self, own: &Announcement) -> Option<String> {
         let is_listed = self.awaited.values().any(|machine| machine.runs(own));
         self.provider_lacking_self.clone().filter(|_| !is_listed)
     }
@@ -103,7 +103,7 @@ impl Evidence {
     ///
     /// The last lookup may be older than a machine's address. So a live member with the machine's
     /// name counts as its agent too, and the bootstrap need not wait for the next lookup.
-    pub(crate) fn still_awaited(&self, members: &[Member]) -> BTreeMap<String, String> {
+    pub fn still_awaited(&self, members: &[Member]) -> BTreeMap<String, String> {
         let has_answered = |instance: &Instance| {
             !instance.addresses.is_disjoint(&self.reached)
                 || alive(members).any(|member| instance.runs(&member.info))
@@ -122,12 +122,12 @@ impl Evidence {
     }
 
     /// The listed addresses at which no agent has answered, and that no member advertises.
-    pub(crate) fn unanswered(&self, members: &[Member]) -> Addresses {
+    pub fn unanswered(&self, members: &[Member]) -> Addresses {
         &self.listed - &self.known(members)
     }
 
     /// One listed address for each machine whose agent is unknown.
-    pub(crate) fn silent_machines(&self, members: &[Member], claims: &Claims) -> BTreeSet<Address> {
+    pub fn silent_machines(&self, members: &[Member], claims: &Claims) -> BTreeSet<Address> {
         let census = Census {
             listed: &self.listed,
             known: &self.known(members),
@@ -142,7 +142,7 @@ impl Evidence {
     }
 
     /// The failed members whose addresses are still listed, and have not passed to a live member.
-    pub(crate) fn failed_but_listed(&self, members: &[Member]) -> BTreeMap<NodeId, Address> {
+    pub fn failed_but_listed(&self, members: &[Member]) -> BTreeMap<NodeId, Address> {
         let is_taken =
             |addr: SocketAddr| alive(members).any(|other| other.info.gossip_addr == addr);
         members

@@ -2,6 +2,7 @@
 //! directory.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use data_encoding::BASE64;
 use quorate_base::datadir::DataDir;
@@ -13,7 +14,10 @@ use quorate_gossip::{
 };
 use quorate_server::protocol::KeyOffer;
 
-use crate::error::AgentError;
+use crate::startup::StartError;
+
+/// How long a server waits for the gossip keys of another. It allows one lost packet.
+pub const KEYS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The name of the keyring in the data directory.
 const RECORD: &str = "keyring";
@@ -23,7 +27,7 @@ const REMOVED: &str = "removed-keys";
 const ADOPTED: &str = "consul-keyring-adopted";
 
 /// Returns the gossip encryption keys from `config`, or `None` if encryption is off.
-pub(crate) fn of(config: &Config) -> Result<Option<Keys>, KeyError> {
+pub fn of(config: &Config) -> Result<Option<Keys>, KeyError> {
     let key = |key: &GossipKey| Key::new(key.as_bytes());
     let Some(own) = &config.encrypt else {
         return Ok(None);
@@ -35,17 +39,17 @@ pub(crate) fn of(config: &Config) -> Result<Option<Keys>, KeyError> {
 
 /// Whether the new configuration turns gossip encryption on or off. A reload does not apply this
 /// change, because the agent could no longer talk to the other members.
-pub(crate) const fn toggles_encryption(before: &Config, next: &Config) -> bool {
+pub const fn toggles_encryption(before: &Config, next: &Config) -> bool {
     before.encrypt.is_some() != next.encrypt.is_some()
 }
 
 /// Loads the gossip keyring. Also returns the encryption keys that gossip should use at startup.
 /// An agent that has never been in a cluster (`is_new`) adopts the keyring that Consul left.
-pub(crate) async fn open(
+pub async fn open(
     config: &Config,
     dir: &DataDir,
     is_new: bool,
-) -> Result<(Keyring, Option<Keys>), AgentError> {
+) -> Result<(Keyring, Option<Keys>), StartError> {
     let (configured, has_file) = (of(config)?, !config.disable_keyring_file);
     let is_client = config.mode == Mode::Client;
     let secret = config.secret.content.as_ref();
@@ -68,13 +72,13 @@ pub(crate) async fn open(
             }
             keys => keys,
         };
-        let mut keys = keys.map_err(AgentError::Keyring)?;
+        let mut keys = keys.map_err(StartError::Keyring)?;
         if has_file && is_new {
             keys = adopt(dir, &mut keyring)?.or(keys);
         }
         // The members have this key and not the file's, so it has to outlast `encrypt`.
         if let Some(keys) = keys.as_ref().filter(|_| moves_to_secret) {
-            keyring.store(keys).map_err(AgentError::Keyring)?;
+            keyring.store(keys).map_err(StartError::Keyring)?;
         }
         // The secret file has only the key to begin with. Later the keyring counts.
         if let Some(first) = first.filter(|_| is_new || keys.is_none()) {
@@ -83,7 +87,7 @@ pub(crate) async fn open(
                     "no gossip key is stored, using the secret file's; members with another cannot join");
             }
             let first = keys.insert(Keys::new(first, Vec::new()));
-            keyring.store(first).map_err(AgentError::Keyring)?;
+            keyring.store(first).map_err(StartError::Keyring)?;
         }
         if has_file && fetches_keys {
             keyring.removed = Some(dir.load(REMOVED)?.unwrap_or_default());
@@ -94,7 +98,7 @@ pub(crate) async fn open(
 }
 
 /// What this server answers to another that asks for its keys.
-pub(crate) fn offer(gossip: &Gossip, cluster: Option<ClusterId>) -> KeyOffer {
+pub fn offer(gossip: &Gossip, cluster: Option<ClusterId>) -> KeyOffer {
     let keys = gossip.keys();
     let keys = keys.iter().flat_map(Keys::all);
     KeyOffer {
@@ -107,7 +111,7 @@ pub(crate) fn offer(gossip: &Gossip, cluster: Option<ClusterId>) -> KeyOffer {
 }
 
 /// The keys of an offer; `None` if it has none, or an invalid one.
-pub(crate) fn of_offer(offer: &KeyOffer) -> Option<Keys> {
+pub fn of_offer(offer: &KeyOffer) -> Option<Keys> {
     let mut keys = offer.keys.iter().map(|text| {
         let bytes = BASE64.decode(text.expose().as_bytes()).ok()?;
         Key::new(&bytes).ok()
@@ -120,12 +124,12 @@ pub(crate) fn of_offer(offer: &KeyOffer) -> Option<Keys> {
 
 /// Whether an agent that is new, or in the cluster `own`, may take the keys of an offer. A server
 /// that is alone may be the one that has missed a change.
-pub(crate) fn outranks(offer: &KeyOffer, own: Option<ClusterId>) -> bool {
+pub fn outranks(offer: &KeyOffer, own: Option<ClusterId>) -> bool {
     offer.cluster.is_some() && (own.is_none() || own == offer.cluster && offer.alive > 1)
 }
 
 /// The changes after which `key` is the only one of members that have the keys `current`.
-pub(crate) fn changes_to_only(key: &Key, current: Option<&Keys>) -> Vec<KeyChange> {
+pub fn changes_to_only(key: &Key, current: Option<&Keys>) -> Vec<KeyChange> {
     let mut changes = vec![KeyChange::Install(key.clone()), KeyChange::Use(key.clone())];
     for old in current.into_iter().flat_map(Keys::all) {
         changes.extend((old != key).then(|| KeyChange::Remove(old.clone())));
@@ -135,7 +139,7 @@ pub(crate) fn changes_to_only(key: &Key, current: Option<&Keys>) -> Vec<KeyChang
 
 /// Makes the key of a backup the only one of a new cluster, which has begun with that of the secret
 /// file. The lost cluster may have retired that key.
-pub(crate) async fn restore(gossip: &Gossip, key: Key) -> Result<(), String> {
+pub async fn restore(gossip: &Gossip, key: Key) -> Result<(), String> {
     let has_others = |keys: &Keys| keys.all().any(|other| *other != key);
     let Some(own) = gossip.keys().filter(has_others) else {
         return Ok(());
@@ -160,7 +164,7 @@ pub(crate) async fn restore(gossip: &Gossip, key: Key) -> Result<(), String> {
 
 /// Copies Consul's keys into the keyring, once. As in Consul, they take precedence over `encrypt`,
 /// which may be absent or hold a key that was retired long ago.
-fn adopt(dir: &DataDir, keyring: &mut Keyring) -> Result<Option<Keys>, AgentError> {
+fn adopt(dir: &DataDir, keyring: &mut Keyring) -> Result<Option<Keys>, StartError> {
     if dir.load::<()>(ADOPTED)?.is_some() || dir.load::<StoredKeyring>(RECORD)?.is_some() {
         return Ok(None);
     }
@@ -171,8 +175,8 @@ fn adopt(dir: &DataDir, keyring: &mut Keyring) -> Result<Option<Keys>, AgentErro
     };
     let install = |keys: Keys, key| keys.changed(&KeyChange::Install(key));
     let keys = stored.try_fold(Keys::new(primary, Vec::new()), install);
-    let keys = keys.map_err(|error| AgentError::Keyring(format!("serf/local.keyring: {error}")))?;
-    keyring.store(&keys).map_err(AgentError::Keyring)?;
+    let keys = keys.map_err(|error| StartError::Keyring(format!("serf/local.keyring: {error}")))?;
+    keyring.store(&keys).map_err(StartError::Keyring)?;
     dir.store(ADOPTED, &())?;
     info!(target: "agent", key = %keys.own().fingerprint(),
         "adopted Consul's gossip keyring, which takes precedence over `encrypt`");

@@ -17,10 +17,10 @@ type Change<'a> = (Option<&'a Member>, &'a Member);
 
 /// When members were seen to leave, by name. A restart that fails leaves no other trace.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Departures(Arc<Mutex<BTreeMap<String, Instant>>>);
+pub struct Departures(Arc<Mutex<BTreeMap<String, Instant>>>);
 
 impl Departures {
-    pub(crate) fn recent(&self) -> Vec<String> {
+    pub fn recent(&self) -> Vec<String> {
         let mut left = lock(&self.0);
         left.retain(|_, at| at.elapsed() < LEFT_SHOWN_FOR);
         left.keys().cloned().collect()

@@ -2,8 +2,8 @@
 //! conflicts with other agents.
 
 pub(crate) mod adopt;
-pub(crate) mod cluster_id;
-pub(crate) mod conflicts;
-pub(crate) mod evidence;
-pub(crate) mod gossip_keys;
+pub mod cluster_id;
+pub mod conflicts;
+pub mod evidence;
+pub mod gossip_keys;
 pub(crate) mod member_log;

@@ -1,14 +1,14 @@
 //! Probes the cluster's servers from a single task, and shares the results in a [table of
 //! peers](quorate_autojoin::peers).
 
-pub(crate) mod datacenters;
+pub mod datacenters;
 mod prober;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-pub(crate) use prober::{Prober, loses_large};
+pub use prober::{Prober, loses_large};
 use quorate_autojoin::peers::{Probe, Question, Table, WriteTimeouts};
 use quorate_autojoin::why::ServerReport;
 use quorate_base::host::lock;
@@ -25,7 +25,7 @@ const BATCHES_MAX: usize = 256;
 
 /// The outcome of a client's last attempt to ask the servers whether the cluster is ready. It is
 /// `None` before the first attempt, and `Some(Err(_))` if no server responded.
-pub(crate) type ServerReason = Option<Result<ServerReport, String>>;
+pub type ServerReason = Option<Result<ServerReport, String>>;
 
 /// A group of probes to send together. The channel notifies the requester once all results have
 /// been recorded.
@@ -36,7 +36,7 @@ type Synced = (Table, Arc<[Member]>);
 
 /// Shared access to the table of peers.
 #[derive(Debug)]
-pub(crate) struct Peers {
+pub struct Peers {
     table: Mutex<Synced>,
     gossip: Gossip,
     own: NodeId,
@@ -54,7 +54,7 @@ pub(crate) struct Peers {
 
 impl Peers {
     /// Creates an empty peer table, and the prober that will fill it with probe results.
-    pub(crate) fn new(gossip: Gossip, pool: Pool) -> (Arc<Self>, Prober) {
+    pub fn new(gossip: Gossip, pool: Pool) -> (Arc<Self>, Prober) {
         let (batches, asked) = mpsc::channel(BATCHES_MAX);
         let peers = Arc::new(Self {
             table: Mutex::default(),
@@ -71,18 +71,18 @@ impl Peers {
     }
 
     /// The time since startup. The peer table uses this clock for its timestamps.
-    pub(crate) fn now(&self) -> Duration {
+    pub fn now(&self) -> Duration {
         self.started.elapsed()
     }
 
     /// The number of live members, by which intervals grow.
-    pub(crate) fn fleet(&self) -> usize {
+    pub fn fleet(&self) -> usize {
         self.gossip.roster().alive()
     }
 
     /// Locks the table of probe results and passes it to `work`, along with the time since startup.
     /// The table is first synced with the gossip member list.
-    pub(crate) fn table<T>(&self, work: impl FnOnce(&mut Table, Duration) -> T) -> T {
+    pub fn table<T>(&self, work: impl FnOnce(&mut Table, Duration) -> T) -> T {
         let (table, known) = &mut *lock(&self.table);
         let (members, now) = (self.gossip.servers(), self.now());
         if !Arc::ptr_eq(known, &members) {
@@ -99,13 +99,13 @@ impl Peers {
     }
 
     /// How many writes have timed out in the last minute, up to two. Overlapping ones count once.
-    pub(crate) fn write_timeouts(&self) -> usize {
+    pub fn write_timeouts(&self) -> usize {
         lock(&self.write_timeouts).recent(self.now())
     }
 
     /// Has the background prober send `probes` immediately. Waits until the results are recorded or
     /// the agent stops.
-    pub(crate) async fn probe(&self, probes: Vec<Probe>) {
+    pub async fn probe(&self, probes: Vec<Probe>) {
         let (done, finished) = oneshot::channel();
         if self.batches.send((probes, done)).await.is_ok() {
             let _finished_or_stopping = finished.await;
@@ -114,13 +114,13 @@ impl Peers {
 
     /// Whether a server answers now, and is neither stopping nor leaving. Gossip tells that too late,
     /// and not at all to an agent that has left.
-    pub(crate) async fn stays(&self, to: RaftId, addr: SocketAddr) -> bool {
+    pub async fn stays(&self, to: RaftId, addr: SocketAddr) -> bool {
         let reason = self.ask_reason(to, addr).await;
         !matches!(reason, None | Some(Reason::Leaving | Reason::Removed))
     }
 
     /// Probes a server, and returns its reason code if it has answered.
-    pub(crate) async fn ask_reason(&self, to: RaftId, addr: SocketAddr) -> Option<Reason> {
+    pub async fn ask_reason(&self, to: RaftId, addr: SocketAddr) -> Option<Reason> {
         let question = Question::Reason;
         self.probe(vec![Probe { to, addr, question }]).await;
         Some(self.table(|table, _| table.reason(to)).ok()?.reason)
@@ -128,7 +128,7 @@ impl Peers {
 
     /// Returns whether server `to` has responded since the time `since`, probing it if necessary. A
     /// failed probe is repeated once, because the server may just be busy.
-    pub(crate) async fn answers(&self, to: RaftId, addr: SocketAddr, since: Duration) -> bool {
+    pub async fn answers(&self, to: RaftId, addr: SocketAddr, since: Duration) -> bool {
         let has_answered = || self.table(|table, _| table.has_answered(to, since));
         let mut last_silent = self.last_silent.lock().await;
         if last_silent.is_some_and(|(server, at)| server == to && at >= since) {
@@ -147,22 +147,19 @@ impl Peers {
     }
 
     /// On a client, subscribes to the readiness status that the servers report.
-    pub(crate) fn reason(&self) -> watch::Receiver<ServerReason> {
+    pub fn reason(&self) -> watch::Receiver<ServerReason> {
         self.reason.subscribe()
     }
 
     /// Returns once another server reports that an operator has removed this server.
-    pub(crate) async fn removed(&self) -> Option<RemovalEntry> {
+    pub async fn removed(&self) -> Option<RemovalEntry> {
         let mut removal = self.removal.subscribe();
         removal.wait_for(Option::is_some).await.ok()?.clone()
     }
 }
 
 /// The server ports of the other live servers that are `wanted`.
-pub(crate) fn other_server_ports(
-    gossip: &Gossip,
-    wanted: impl Fn(&Member) -> bool,
-) -> Vec<SocketAddr> {
+pub fn other_server_ports(gossip: &Gossip, wanted: impl Fn(&Member) -> bool) -> Vec<SocketAddr> {
     let members = gossip.servers();
     let others = other_servers(&members, gossip.own().node_id).filter(|server| wanted(server));
     others

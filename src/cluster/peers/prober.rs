@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
+use quorate_api::node::{NodeError, RaftPeer};
 use quorate_autojoin::bootstrap::Message;
 use quorate_autojoin::peers::datacenters::ExchangeFailureKind;
 use quorate_autojoin::peers::{
@@ -18,7 +19,6 @@ use quorate_base::acl::ApiCaller;
 use quorate_base::host::every;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, FleetInterval, RaftId, chain};
-use quorate_http::{NodeError, RaftPeer};
 use quorate_raft::{Raft, Status};
 use quorate_server::protocol::call::{self, CallError};
 use quorate_server::protocol::upgrade::{OLDEST, check_receiver};
@@ -76,7 +76,7 @@ const RANK_WITHIN: FleetInterval = FleetInterval {
 
 /// Sends probes to other servers and records the results in the peer table.
 #[derive(Debug)]
-pub(crate) struct Prober {
+pub struct Prober {
     peers: Arc<Peers>,
     pool: Pool,
     batches: mpsc::Receiver<Batch>,
@@ -85,7 +85,7 @@ pub(crate) struct Prober {
 impl Prober {
     /// Asks a server for its reason on behalf of a caller. The table never sees the result, because
     /// other callers may not.
-    pub(crate) async fn ask_for(
+    pub async fn ask_for(
         caller: &ApiCaller,
         pool: &Pool,
         addr: SocketAddr,
@@ -303,7 +303,7 @@ async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallErr
 }
 
 /// Whether the server answers a small request but not a large one. That blocks the connection of `pool`.
-pub(crate) async fn loses_large(pool: &Pool, addr: SocketAddr) -> bool {
+pub async fn loses_large(pool: &Pool, addr: SocketAddr) -> bool {
     let (is_last_hop, request) = (true, Request::Why);
     // A server ignores bytes after a request.
     let padded = encode(&(

@@ -55,7 +55,7 @@ impl Router {
         let is_lookup =
             caller.setting.is_for_dns() && request.is_stale() && request.wait().is_zero();
         let current = is_lookup.then(|| *lock(&self.current_server))??;
-        (local.leader().is_none() && !local.backups.is_fenced()).then_some(current)
+        (local.leader().is_none() && !local.backups.state().is_fenced).then_some(current)
     }
 
     /// Returns `None` unless that server answers, and still has a leader.

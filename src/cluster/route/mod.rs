@@ -5,26 +5,29 @@
 //! write with an unknown outcome is never retried: if the first attempt succeeded, the retry could
 //! overwrite another client's later write.
 
+pub mod download;
 mod leaderless;
+mod rates;
 mod remote;
 mod results;
 pub(crate) mod secondaries;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
+
+pub use rates::warn_of_rate;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use quorate_api::{ApiCaller, INLINE_BYTES_MAX, Workers, overloaded};
+use quorate_api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Workers, overloaded};
 use quorate_autojoin::peers::Probe;
 use quorate_base::host::Host;
 use quorate_base::telemetry::series;
 use quorate_base::types::{Datacenter, ExponentialBackoff, FleetInterval, MemberStatus, chain};
 use quorate_gossip::Gossip;
 use quorate_gossip::members::alive_servers;
-use quorate_http::NodeError;
 use quorate_server::protocol::call::Call;
 use quorate_server::protocol::table::Class;
 use quorate_server::protocol::upgrade::check_receiver;
@@ -61,7 +64,7 @@ const CHECK_MAX: Duration = Duration::from_secs(30);
 /// Sends each request to a server that can handle it. Requests come from this agent itself or from
 /// other agents.
 #[derive(Debug)]
-pub(crate) struct Router {
+pub struct Router {
     gossip: Gossip,
     pool: Pool,
     /// Connections for large requests and responses, so that those delay no session renewal.
@@ -76,8 +79,8 @@ pub(crate) struct Router {
     pub(crate) needs_acls: bool,
     own: Datacenter,
     /// `None` on a client.
-    pub(crate) datacenters: Option<Arc<Datacenters>>,
-    pub(crate) limiter: Arc<Limiter>,
+    pub datacenters: Option<Arc<Datacenters>>,
+    pub limiter: Arc<Limiter>,
     /// On a server without a leader, another server that has one.
     current_server: Mutex<Option<SocketAddr>>,
 }
@@ -91,7 +94,7 @@ enum Attempt {
 
 impl Router {
     /// Creates a router. A server passes its own raft node; a client has none.
-    pub(crate) fn new(
+    pub fn new(
         gossip: Gossip,
         pool: Pool,
         peers: Arc<Peers>,
@@ -124,7 +127,7 @@ impl Router {
     }
 
     /// Whether a caller's requests are for another datacenter.
-    pub(crate) fn is_remote(&self, caller: &ApiCaller) -> bool {
+    pub fn is_remote(&self, caller: &ApiCaller) -> bool {
         let name = caller.datacenter.as_deref();
         name.is_some_and(|name| name != self.own.as_str())
     }
@@ -134,12 +137,12 @@ impl Router {
     /// # Errors
     /// `NoServers` if this client knows no server after its first attempt to join. Otherwise the
     /// error of the last attempt, once `rpc_hold_timeout` has expired.
-    pub(crate) fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
+    pub fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
         self.ask_for(ApiCaller::default(), call)
     }
 
     /// Like [`Self::ask`], on behalf of a caller.
-    pub(crate) fn ask_for<T>(
+    pub fn ask_for<T>(
         &self,
         caller: ApiCaller,
         call: Call<T>,
@@ -156,7 +159,7 @@ impl Router {
     ///
     /// This is not an `async fn`, whose future would hold a second copy of the request for the whole
     /// duration of a blocking query.
-    pub(crate) fn forward(
+    pub fn forward(
         &self,
         mut caller: ApiCaller,
         mut request: Request,
@@ -219,22 +222,22 @@ impl Router {
     }
 
     /// This server's own raft node and state; `None` on a client.
-    pub(crate) const fn local(&self) -> Option<&Local> {
+    pub const fn local(&self) -> Option<&Local> {
         self.local.as_ref()
     }
 
     /// The threads for large work.
-    pub(crate) const fn workers(&self) -> &Workers {
+    pub const fn workers(&self) -> &Workers {
         &self.workers
     }
 
     /// The connections to other agents.
-    pub(crate) const fn pool(&self) -> &Pool {
+    pub const fn pool(&self) -> &Pool {
         &self.pool
     }
 
     /// The connections for large responses.
-    pub(crate) const fn bulk(&self) -> &Pool {
+    pub const fn bulk(&self) -> &Pool {
         &self.bulk
     }
 
@@ -273,7 +276,7 @@ impl Router {
             response => return classify(response),
         }
         // The leader of a replaced cluster may not know that yet, and would acknowledge writes.
-        let may_forward = !(local.backups.is_fenced() && request.row().class == Class::Data);
+        let may_forward = !(local.backups.state().is_fenced && request.row().class == Class::Data);
         match local.leader().filter(|_| may_forward) {
             Some(leader) => {
                 Box::pin(self.ask_leader(local, leader, caller, request, deadline)).await
@@ -414,7 +417,7 @@ impl Router {
     }
 
     /// Addresses of the servers that are alive in gossip.
-    pub(crate) fn servers(&self) -> Vec<SocketAddr> {
+    pub fn servers(&self) -> Vec<SocketAddr> {
         let members = self.gossip.servers();
         alive_servers(&members)
             .map(|(_, server)| server.rpc_addr)
@@ -423,13 +426,13 @@ impl Router {
 
     /// Returns whether this agent may register its own node in the catalog. A client always may.
     /// A server may only while it is in the raft configuration.
-    pub(crate) fn may_register(&self) -> bool {
+    pub fn may_register(&self) -> bool {
         self.local.as_ref().is_none_or(Local::is_peer)
     }
 
     /// Waits until this client knows at least one live server. If this agent is itself a server,
     /// returns immediately.
-    pub(crate) async fn servers_known(&self) {
+    pub async fn servers_known(&self) {
         let mut members = self.gossip.watch_servers();
         while self.local.is_none() && self.servers().is_empty() {
             if members.changed().await.is_err() {

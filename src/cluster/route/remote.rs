@@ -30,12 +30,12 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Router {
     /// This server's table of datacenters; `None` on a client.
-    pub(crate) fn datacenters(&self) -> Option<&Datacenters> {
+    pub fn datacenters(&self) -> Option<&Datacenters> {
         self.datacenters.as_deref()
     }
 
     /// The other datacenters that this server knows; none on a client.
-    pub(crate) fn linked(&self) -> Vec<Listed> {
+    pub fn linked(&self) -> Vec<Listed> {
         self.datacenters()
             .map_or_default(|wan| wan.table(|table| table.listed()))
     }

@@ -14,7 +14,7 @@ use super::Router;
 
 impl Router {
     /// Routes a read, and fetches its result.
-    pub(crate) async fn select(&self, caller: &ApiCaller, select: &Select) -> Outcome {
+    pub async fn select(&self, caller: &ApiCaller, select: &Select) -> Outcome {
         let reading = self
             .ask_for(caller.clone(), call::select(select.clone()))
             .await?;

@@ -7,8 +7,7 @@ use futures_util::FutureExt as _;
 use quorate_api::{Consistency, ErrorKind, Reading, Select, Selection};
 use quorate_autojoin::why::Readiness;
 use quorate_base::host::Real;
-use quorate_base::types::{Announcement, NodeId, RaftId, Reason, Role, ServerRole};
-use quorate_gossip::{GossipConfig, Tuning};
+use quorate_base::types::{NodeId, RaftId, Reason, Role, ServerRole};
 use quorate_server::protocol::{Envelope, Payload};
 use quorate_server::rpc::testing::pool;
 use quorate_server::rpc::{Caller, Dispatch, Identity, Limits, Listener, Work};
@@ -17,6 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::*;
+use crate::testing::{client, gossip, loopback};
 
 /// Far longer than anything here takes.
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -122,10 +122,6 @@ impl FakeServer {
     }
 }
 
-fn loopback() -> SocketAddr {
-    SocketAddr::from(([127, 0, 0, 1], 0))
-}
-
 fn identity(n: u8) -> Identity {
     let (_cluster, seen) = watch::channel(None);
     let (name, datacenter) = (format!("s{n}"), "dc1");
@@ -135,42 +131,6 @@ fn identity(n: u8) -> Identity {
         datacenter.parse().unwrap(),
         seen,
     )
-}
-
-fn gossip(n: u8, role: Role) -> Gossip {
-    let announcement = Announcement {
-        node_id: NodeId::new(n.into()),
-        name: format!("s{n}").parse().unwrap(),
-        datacenter: "dc1".parse().unwrap(),
-        generation: 1,
-        version: 0,
-        gossip_addr: loopback(),
-        build: env!("CARGO_PKG_VERSION").to_owned(),
-        cluster: None,
-        role,
-    };
-    // Failures are detected quickly.
-    let tuning = Tuning {
-        probe_period: Duration::from_millis(150),
-        probe_timeout: Duration::from_millis(60),
-        suspicion: Duration::from_millis(200),
-        ..Tuning::default()
-    };
-    Gossip::start(GossipConfig {
-        tuning,
-        ..quorate_gossip::testing::config(loopback(), announcement)
-    })
-    .unwrap()
-}
-
-/// A client that knows no other member.
-pub(crate) fn client() -> Gossip {
-    client_of(100)
-}
-
-/// The n-th of several clients.
-pub(crate) fn client_of(n: u8) -> Gossip {
-    gossip(n, Role::Client)
 }
 
 /// A router without regular probes, so that the servers see only what the test causes.

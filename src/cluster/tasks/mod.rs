@@ -3,7 +3,7 @@
 //! If a task panics, the agent exits with an error that names the task: an agent must not run half
 //! broken.
 
-pub(crate) mod runtime;
+pub mod runtime;
 
 use std::panic::AssertUnwindSafe;
 
@@ -13,38 +13,74 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+/// Why an agent exited on its own.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum End {
+    /// The agent left the cluster, as an operator asked.
+    Left,
+    /// The agent must be restarted with the same configuration. Either this server took part in a
+    /// failed cluster bootstrap, and deletes the leftover raft state when it starts. Or the cluster
+    /// that this agent knew was replaced, and it starts without any memory of that cluster.
+    Restart,
+    /// A part of the agent failed; the text says which part and why.
+    Failed(String),
+}
+
 /// Spawns the agent's tasks and tells them when to stop. All clones manage the same tasks.
 #[derive(Debug, Clone)]
-pub(crate) struct Tasks {
+pub struct Tasks {
     tracker: TaskTracker,
     stop: CancellationToken,
-    panics: mpsc::Sender<String>,
+    panics: mpsc::Sender<&'static str>,
+    ends: mpsc::Sender<End>,
+}
+
+/// Receives the reason for which a task ends the agent.
+#[derive(Debug)]
+pub struct Endings {
+    panics: mpsc::Receiver<&'static str>,
+    ends: mpsc::Receiver<End>,
+}
+
+impl Endings {
+    /// Waits until a task asks the agent to end, or panics.
+    pub async fn next(&mut self) -> End {
+        tokio::select! {
+            Some(end) = self.ends.recv() => end,
+            Some(task) = self.panics.recv() => End::Failed(format!("task `{task}` panicked")),
+            else => std::future::pending().await,
+        }
+    }
 }
 
 impl Tasks {
-    /// Creates an empty task set. The returned receiver gets the name of a task that panics.
-    pub(crate) fn new() -> (Self, mpsc::Receiver<String>) {
-        let (panics, died) = mpsc::channel(1);
+    /// Creates an empty task set.
+    pub fn new() -> (Self, Endings) {
+        let (panic_sender, panics) = mpsc::channel(1);
+        let (end_sender, ends) = mpsc::channel(4);
         let tasks = Self {
             tracker: TaskTracker::new(),
             stop: CancellationToken::new(),
-            panics,
+            panics: panic_sender,
+            ends: end_sender,
         };
-        (tasks, died)
+        (tasks, Endings { panics, ends })
+    }
+
+    /// Asks the agent to end or to restart. This has no effect if it is ending already.
+    pub fn end_agent(&self, end: End) {
+        let _already_ending = self.ends.try_send(end);
     }
 
     /// Runs a future until it completes or the agent stops, whichever comes first.
-    pub(crate) fn spawn(
-        &self,
-        name: &'static str,
-        work: impl Future<Output = ()> + Send + 'static,
-    ) {
+    pub fn spawn(&self, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
         self.spawn_boxed(name, Box::pin(work), self.stop.clone());
     }
 
     /// Runs a future that is not cancelled on shutdown. The future must watch [`Self::stopping`]
     /// and return on its own, because [`Self::stop`] waits for it.
-    pub(crate) fn spawn_to_end(
+    pub fn spawn_to_end(
         &self,
         name: &'static str,
         work: impl Future<Output = ()> + Send + 'static,
@@ -64,18 +100,18 @@ impl Tasks {
             let work = stop.run_until_cancelled(work);
             if AssertUnwindSafe(work).catch_unwind().await.is_err() {
                 // A full channel means that another panic is already shutting down the agent.
-                let _first_panic_wins = panics.try_send(name.to_owned());
+                let _first_panic_wins = panics.try_send(name);
             }
         });
     }
 
     /// A token that is cancelled when the agent stops.
-    pub(crate) fn stopping(&self) -> CancellationToken {
+    pub fn stopping(&self) -> CancellationToken {
         self.stop.clone()
     }
 
     /// Signals every task to stop and waits for all of them to finish.
-    pub(crate) async fn stop(&self) {
+    pub async fn stop(&self) {
         self.stop.cancel();
         self.tracker.close();
         self.tracker.wait().await;
@@ -83,7 +119,7 @@ impl Tasks {
 }
 
 /// Stores a value, and wakes the receivers only if it differs from the last one.
-pub(crate) fn publish<T: PartialEq>(sender: &tokio::sync::watch::Sender<T>, value: T) {
+pub fn publish<T: PartialEq>(sender: &tokio::sync::watch::Sender<T>, value: T) {
     sender.send_if_modified(|current| {
         let has_changed = *current != value;
         *current = value;
@@ -99,7 +135,8 @@ mod tests {
     async fn panic_is_reported_with_task_name() {
         let (tasks, mut died) = Tasks::new();
         tasks.spawn("doomed", async { panic!("on purpose") });
-        assert_eq!(died.recv().await.as_deref(), Some("doomed"));
+        let expected = End::Failed("task `doomed` panicked".to_owned());
+        assert_eq!(died.next().await, expected);
         tasks.stop().await;
     }
 

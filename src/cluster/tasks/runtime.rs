@@ -33,7 +33,7 @@ pub fn runtime_builder() -> Builder {
 ///
 /// It is the current runtime if that has a single thread, as in the simulation, or if no threads can
 /// be started.
-pub(crate) fn for_users() -> Handle {
+pub fn for_users() -> Handle {
     static USERS: OnceLock<Option<Runtime>> = OnceLock::new();
     let threads = Handle::current().metrics().num_workers();
     shared(&USERS, "quorate-users", threads)

@@ -2,12 +2,10 @@
 
 use std::sync::Mutex;
 
-use quorate_api::warnings::Warnings;
-use quorate_api::{ErrorKind, NodeError, Outcome, Refusals, Selection};
+use quorate_api::{Outcome, Selection};
 use quorate_base::acl::{ApiCaller, TokenSetting};
 use quorate_base::host::lock;
-use quorate_base::types::{Warning, WarningCode};
-use quorate_state::limits::Rule;
+use quorate_base::types::WarningCode;
 use tokio::time::Instant;
 
 /// The token setting of a lookup, and what it asked for.
@@ -15,7 +13,7 @@ type Lookup = (TokenSetting, Selection);
 
 /// The last DNS lookup that found nothing because of ACLs. A DNS response cannot say why.
 #[derive(Debug, Default)]
-pub(crate) struct DeniedLookup {
+pub struct DeniedLookup {
     by_acls: Mutex<Option<(Instant, Lookup)>>,
 }
 
@@ -28,7 +26,7 @@ impl DeniedLookup {
     }
 
     /// Remembers a read, if it was a lookup that ACLs have emptied.
-    pub(crate) fn note(&self, caller: &ApiCaller, selection: Selection, outcome: &Outcome) {
+    pub fn note(&self, caller: &ApiCaller, selection: Selection, outcome: &Outcome) {
         if !caller.setting.is_for_dns() {
             return;
         }
@@ -48,21 +46,5 @@ impl DeniedLookup {
     pub(crate) fn recently_emptied(&self) -> Option<Lookup> {
         let (at, lookup) = lock(&self.by_acls).clone()?;
         (at.elapsed() <= WarningCode::AclDnsDenied.clear_after()).then_some(lookup)
-    }
-}
-
-/// Warns of a request, if it was a lookup that exceeded a rate in any datacenter.
-pub(crate) fn warn_of_rate<T>(
-    warnings: &Warnings,
-    caller: &ApiCaller,
-    outcome: &Result<T, NodeError>,
-) {
-    if let Err(error) = outcome
-        && caller.setting.is_for_dns()
-        && error.kind() == ErrorKind::RateLimited
-    {
-        let line = format!("a DNS lookup failed: {error}");
-        let warning = Warning::new(line, Refusals::advice(Rule::Rate));
-        warnings.note(WarningCode::RequestsRefused, warning);
     }
 }

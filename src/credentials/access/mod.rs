@@ -5,10 +5,10 @@
 
 mod denied_lookup;
 pub(crate) mod servers_policy;
-pub(crate) mod stored;
-pub(crate) mod tokens;
+pub mod stored;
+pub mod tokens;
 
-pub(crate) use denied_lookup::{DeniedLookup, warn_of_rate};
+pub use denied_lookup::DeniedLookup;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -25,13 +25,13 @@ use quorate_base::acl::{
     Source, TokenSetting,
 };
 use quorate_base::host::{Host, lock};
+use quorate_cluster::route::Router;
 use quorate_config::{AclConfig, Config, DownPolicy};
 use quorate_server::protocol::call;
 use quorate_server::serve::local::Local;
 use tokio::time::{Instant, timeout};
 
 use crate::access::tokens::Tokens;
-use crate::route::Router;
 
 /// Maximum number of cached tokens. A new one evicts the oldest.
 const CACHED_MAX: usize = 4_096;
@@ -55,8 +55,8 @@ type Cache = HashMap<Option<Secret>, Cached>;
 
 /// The ACLs of one agent. Clones share the cache of the servers' answers.
 #[derive(Debug, Clone)]
-pub(crate) struct Access {
-    pub(crate) tokens: Arc<Tokens>,
+pub struct Access {
+    pub tokens: Arc<Tokens>,
     config: Arc<AclConfig>,
     router: Arc<Router>,
     cache: Arc<Mutex<Cache>>,
@@ -67,7 +67,7 @@ pub(crate) struct Access {
 type Resolved = Result<Arc<Authorizer>, NodeError>;
 
 impl Access {
-    pub(crate) fn new(
+    pub fn new(
         config: &Config,
         tokens: Arc<Tokens>,
         router: Arc<Router>,
@@ -91,10 +91,7 @@ impl Access {
     }
 
     /// The caller for a DNS lookup with a [guessed](Tokens::is_guessed) token.
-    pub(crate) async fn confirm_for_dns(
-        &self,
-        caller: &ApiCaller,
-    ) -> Result<Box<ApiCaller>, NodeError> {
+    pub async fn confirm_for_dns(&self, caller: &ApiCaller) -> Result<Box<ApiCaller>, NodeError> {
         let rights = self.resolve(caller.clone(), Resolution::Cached).await?;
         let mut caller = Box::new(caller.clone());
         if !rights.serves_dns() {

@@ -8,14 +8,12 @@ use quorate_base::acl::DefaultPolicy;
 use quorate_base::datadir::DataDir;
 use quorate_base::log::{info, warn};
 use quorate_base::types::{FleetInterval, chain};
-use quorate_gossip::Gossip;
+use quorate_cluster::Cluster;
 use quorate_gossip::members::alive_servers;
 use quorate_server::protocol::call;
 use tokio::time::sleep;
 
 use super::tokens::Tokens;
-use crate::peers::Peers;
-use crate::route::Router;
 
 /// The record with the policy; it exists only while the servers have ACLs.
 const RECORD: &str = "servers-policy";
@@ -34,13 +32,13 @@ pub(crate) async fn load(dir: &DataDir) -> Option<DefaultPolicy> {
 }
 
 /// Asks whenever a server has started, because only a restart changes its policy.
-pub(crate) async fn follow(
-    gossip: &Gossip,
-    peers: &Peers,
-    router: &Router,
-    tokens: &Tokens,
-    dir: &DataDir,
-) {
+pub(crate) async fn follow(cluster: Cluster, tokens: Arc<Tokens>, dir: DataDir) {
+    let Cluster {
+        gossip,
+        peers,
+        router,
+        ..
+    } = cluster;
     let (mut servers, mut reason) = (gossip.watch_servers(), peers.reason());
     let mut asked = Vec::new();
     while reason
@@ -58,7 +56,7 @@ pub(crate) async fn follow(
                 sleep(RETRY_DELAY.max(SPREAD.at(peers.fleet()))).await;
                 continue;
             };
-            apply(tokens, dir, grant.default).await;
+            apply(&tokens, &dir, grant.default).await;
             asked = runs;
         }
         if servers.changed().await.is_err() {

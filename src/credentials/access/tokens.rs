@@ -20,7 +20,7 @@ use super::stored::{self, Overrides};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Inherited {
     /// Their default policy; `None` if an earlier version has kept the API open.
-    pub(crate) policy: Option<DefaultPolicy>,
+    pub policy: Option<DefaultPolicy>,
     /// Whether the issued token stands in for `acl.tokens.dns`.
     pub(crate) serves_dns: bool,
     /// Whether it stands in for `acl.tokens.config_file_service_registration` until its rights are known.
@@ -44,7 +44,7 @@ struct Layers {
 
 /// The tokens of one agent.
 #[derive(Debug)]
-pub(crate) struct Tokens {
+pub struct Tokens {
     now: ArcSwap<AgentTokens>,
     layers: Mutex<Layers>,
     /// The servers' default policy. A new client takes it for `deny`.
@@ -160,7 +160,7 @@ impl Tokens {
     }
 
     /// Whether a DNS lookup has the issued token, although that may not be meant for DNS.
-    pub(crate) fn is_guessed(&self, caller: &ApiCaller) -> bool {
+    pub fn is_guessed(&self, caller: &ApiCaller) -> bool {
         caller.setting == TokenSetting::Dns
             && self.guesses_rights.load(Ordering::Relaxed)
             && caller.token.is_some()
@@ -172,17 +172,17 @@ impl Tokens {
         self.guesses_rights.store(false, Ordering::Relaxed);
     }
 
-    pub(crate) fn now(&self) -> Guard<Arc<AgentTokens>> {
+    pub fn now(&self) -> Guard<Arc<AgentTokens>> {
         self.now.load()
     }
 
     /// The token that the servers have issued.
-    pub(crate) fn issued(&self) -> Option<Secret> {
+    pub fn issued(&self) -> Option<Secret> {
         lock(&self.layers).issued.clone()
     }
 
     /// Notes that a server does not know this caller's token.
-    pub(crate) fn note_unknown(&self, caller: &ApiCaller) {
+    pub fn note_unknown(&self, caller: &ApiCaller) {
         if caller.token.is_some() && caller.token == self.issued() {
             self.is_doubted.store(true, Ordering::Relaxed);
         }
@@ -210,7 +210,7 @@ impl Tokens {
 
     /// Takes the tokens of reloaded settings. One that was edited replaces what was set through the API,
     /// unless `acl.enable_token_persistence` is true.
-    pub(crate) async fn reload(&self, configured: &AgentTokens) {
+    pub async fn reload(&self, configured: &AgentTokens) {
         let _in_order = self.setting.lock().await;
         let (before, mut overrides) = {
             let layers = lock(&self.layers);
@@ -242,7 +242,7 @@ impl Tokens {
     }
 
     /// Sets a token. If it cannot be stored, nothing changes.
-    pub(crate) async fn set(&self, setting: TokenSetting, token: &str) -> Result<(), String> {
+    pub async fn set(&self, setting: TokenSetting, token: &str) -> Result<(), String> {
         let _in_order = self.setting.lock().await;
         let mut overrides = lock(&self.layers).overrides.clone();
         overrides.insert(setting.name().to_owned(), token.into());

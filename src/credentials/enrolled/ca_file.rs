@@ -3,23 +3,23 @@
 //! It is for programs. The agent never trusts it, because a node CA must not vouch for a server.
 
 use std::fs::{self, Permissions};
-use std::io::{self};
+use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::enrolment::Operation;
+use quorate_base::datadir::DataDir;
 use quorate_base::host::{LogLimiter, replace_file};
 use quorate_base::log::warn;
+use quorate_base::tls::Tls;
 use quorate_base::tls::make::certificate_pem;
 use quorate_base::types::FleetInterval;
+use quorate_cluster::Cluster;
 use quorate_enrol::Backoff;
 use quorate_server::protocol::call;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
-
-use crate::components::Components;
 
 const FILE: &str = "https-ca.pem";
 /// How often the agent looks whether its own certificate has changed. That needs no request.
@@ -31,20 +31,21 @@ const REFRESH: FleetInterval = FleetInterval {
 };
 
 /// Runs until the agent stops.
-pub(crate) async fn run(components: Arc<Components>) {
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(cluster: Cluster, dir: DataDir, tls: Tls) {
     let mut certificate = None;
     let mut due = Instant::now();
     let mut retries = Backoff::default();
     let mut log = LogLimiter::default();
-    while !components.end.is_closed() {
-        components.router.servers_known().await;
-        let current = components.tls.issued_certificate();
+    loop {
+        cluster.router.servers_known().await;
+        let current = tls.issued_certificate();
         if current != certificate || Instant::now() >= due && retries.attempt() {
             certificate = current;
             due = Instant::now();
-            match Box::pin(refresh(&components)).await {
+            match Box::pin(refresh(&cluster, &dir, &tls)).await {
                 Ok(true) => {
-                    due += REFRESH.at(components.peers.fleet());
+                    due += REFRESH.at(cluster.peers.fleet());
                     retries = Backoff::default();
                 }
                 Err(error) if log.allow((), due).is_some() => {
@@ -58,25 +59,20 @@ pub(crate) async fn run(components: Arc<Components>) {
 }
 
 /// Returns whether a server has listed the node CAs.
-async fn refresh(components: &Components) -> io::Result<bool> {
-    let nodes = node_cas(components).await;
+async fn refresh(cluster: &Cluster, dir: &DataDir, tls: &Tls) -> io::Result<bool> {
+    let nodes = node_cas(cluster).await;
     let is_complete = nodes.is_some();
-    let servers = components.tls.cluster_cas();
-    components
-        .dir
-        .work(move |dir| {
-            dir.path()
-                .map_or(Ok(()), |path| update(path, &servers, nodes))
-        })
-        .await?;
+    let servers = tls.cluster_cas();
+    dir.work(move |dir| {
+        dir.path()
+            .map_or(Ok(()), |path| update(path, &servers, nodes))
+    })
+    .await?;
     Ok(is_complete)
 }
 
-async fn node_cas(components: &Components) -> Option<String> {
-    let answer = components
-        .router
-        .ask(call::enrolment(Operation::Roots))
-        .await;
+async fn node_cas(cluster: &Cluster) -> Option<String> {
+    let answer = cluster.router.ask(call::enrolment(Operation::Roots)).await;
     let answer: Value = serde_json::from_str(answer.ok()?.expose()).ok()?;
     let roots = answer.get("Roots")?.as_array()?.iter();
     roots.map(|root| root.get("RootCert")?.as_str()).collect()

@@ -22,7 +22,7 @@ const RIGHTS_RECORD: &str = "node-rights";
 const NAME_RECORD: &str = "given-name";
 
 /// The name under which the agent runs.
-pub(crate) async fn name(config: &Config, dir: &DataDir) -> NodeName {
+pub async fn name(config: &Config, dir: &DataDir) -> NodeName {
     if config.enrolment.secure_join.takes_name
         && let Ok(Some([host, given])) =
             dir.work(|dir| dir.load::<[NodeName; 2]>(NAME_RECORD)).await

@@ -2,25 +2,28 @@
 //!
 //! The first enrolment belongs to the join, and calls the same [`Joiner`].
 
-pub(super) mod ca_file;
-pub(super) mod inherit;
+pub(crate) mod ca_file;
+pub mod inherit;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::acl::{ApiCaller, Authorizer, Grant, Secret};
+use quorate_base::datadir::DataDir;
 use quorate_base::host::sleep_to_tick;
 use quorate_base::log::{info, warn};
-use quorate_base::tls::Fault;
+use quorate_base::tls::{Fault, Tls};
 use quorate_base::types::{ErrorKind, NodeId, NodeName, chain};
+use quorate_cluster::{Cluster, End};
+use quorate_config::Config;
 use quorate_enrol::{Backoff, JoinFailure, Joiner};
 use quorate_gossip::members::alive_servers;
 use quorate_server::protocol::call;
+use quorate_services::Services;
 use tokio::time::Instant;
 
-use crate::access::tokens::Inherited;
-use crate::components::Components;
-use crate::error::End;
+use crate::access::DeniedLookup;
+use crate::access::tokens::{Inherited, Tokens};
 
 /// The longest pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -45,10 +48,22 @@ struct Asked {
     denials: Backoff,
 }
 
+/// What the renewal reads and changes.
+pub(crate) struct RenewerInputs {
+    pub(crate) cluster: Cluster,
+    pub(crate) joiner: Arc<Joiner>,
+    pub(crate) tokens: Arc<Tokens>,
+    /// A refused lookup or service shows that the rights may have changed.
+    pub(crate) denied_lookup: Arc<DeniedLookup>,
+    pub(crate) services: Services,
+    pub(crate) config: Arc<Config>,
+    pub(crate) dir: DataDir,
+    pub(crate) tls: Tls,
+}
+
 /// Decides when an enrolled client asks the servers, renews or restarts.
-pub(super) struct CredentialRenewer {
-    components: Arc<Components>,
-    joiner: Arc<Joiner>,
+pub(crate) struct CredentialRenewer {
+    inputs: RenewerInputs,
     /// The name that this agent has without a rule.
     host: NodeName,
     /// `None` unless this agent gets a token from the servers.
@@ -72,15 +87,9 @@ pub(super) struct CredentialRenewer {
 }
 
 impl CredentialRenewer {
-    /// Returns `None` if this agent does not enrol.
-    pub(super) fn new(
-        components: &Arc<Components>,
-        host: NodeName,
-        inherited: Option<Inherited>,
-    ) -> Option<Self> {
-        Some(Self {
-            joiner: components.joiner.clone()?,
-            components: Arc::clone(components),
+    pub(crate) fn new(inputs: RenewerInputs, host: NodeName, inherited: Option<Inherited>) -> Self {
+        Self {
+            inputs,
             host,
             inherited,
             asked: None,
@@ -93,12 +102,12 @@ impl CredentialRenewer {
             trusted_at: Instant::now(),
             renewal: Backoff::default(),
             rename_at: None,
-        })
+        }
     }
 
     /// Runs until the agent stops.
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-    pub(super) async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         loop {
             sleep_to_tick(INTERVAL.mul_f64(rand::random_range(0.5..1.0))).await;
             if self.is_served() {
@@ -113,12 +122,12 @@ impl CredentialRenewer {
 
     /// Whether a server has answered the last round of probes, and so accepts the certificate.
     fn is_served(&self) -> bool {
-        matches!(*self.components.peers.reason().borrow(), Some(Ok(_)))
+        matches!(*self.inputs.cluster.peers.reason().borrow(), Some(Ok(_)))
     }
 
     /// Asks what the issued token may do: when it is new, when something is refused, and now and then.
     async fn ask_for_rights(&mut self) -> Option<()> {
-        let (components, tokens) = (&self.components, &self.components.access.tokens);
+        let (inputs, tokens) = (&self.inputs, &self.inputs.tokens);
         let (known, token) = (self.inherited?, tokens.issued()?);
         let caller = ApiCaller::with_token(token.expose());
         self.asked.take_if(|it| it.token != token);
@@ -131,21 +140,25 @@ impl CredentialRenewer {
             denials: Backoff::default(),
         });
         asked.is_doubted |= tokens.take_doubt();
-        let is_denied = components.services.denied(&[], |_| None).is_some()
-            || components.denied_lookup.is_after(asked.at);
+        let is_denied = inputs.services.denied(&[], |_| None).is_some()
+            || inputs.denied_lookup.is_after(asked.at);
         let is_due = asked.is_doubted && asked.doubts.attempt()
             || (is_denied || !asked.is_answered) && asked.denials.attempt()
             || asked.at.elapsed() >= RIGHTS_INTERVAL;
         if !is_due {
             return None;
         }
-        let answer = components.router.ask_for(caller, call::resolve(None)).await;
+        let answer = inputs
+            .cluster
+            .router
+            .ask_for(caller, call::resolve(None))
+            .await;
         (asked.at, asked.is_answered, asked.is_doubted) = (Instant::now(), answer.is_ok(), false);
         match answer {
             Ok(grant) => self.inherit(known, &grant).await,
             // A restore may have taken the tokens of all clients at once.
             Err(error) if error.kind() == ErrorKind::UnknownToken && !self.is_outdated => {
-                self.renewal = Backoff::spread(components.gossip.roster().len());
+                self.renewal = Backoff::spread(inputs.cluster.gossip.roster().len());
                 self.is_outdated = true;
             }
             Err(_) => {}
@@ -154,25 +167,28 @@ impl CredentialRenewer {
     }
 
     async fn inherit(&mut self, known: Inherited, grant: &Grant) {
-        let components = &self.components;
+        let inputs = &self.inputs;
         if self.rights.as_ref() != Some(grant) {
             self.rights = Some(grant.clone());
-            components.access.tokens.set_rights(Authorizer::new(grant));
-            inherit::store_rights(&components.dir, grant.clone()).await;
+            inputs.tokens.set_rights(Authorizer::new(grant));
+            inherit::store_rights(&inputs.dir, grant.clone()).await;
         }
         let next = inherit::derive(known, grant);
         if next != known {
             self.inherited = Some(next);
-            components.access.tokens.provide_recovery().await;
-            components.access.tokens.inherit(next);
-            inherit::store(&components.dir, next).await;
+            inputs.tokens.provide_recovery().await;
+            inputs.tokens.inherit(next);
+            inherit::store(&inputs.dir, next).await;
         }
-        components.access.tokens.confirm_rights();
+        inputs.tokens.confirm_rights();
     }
 
     /// Asks whether the leader's CAs or rules have changed, whenever a server announces something new.
     async fn ask_for_changes(&mut self) -> Option<()> {
-        let (gossip, members) = (&self.components.gossip, self.components.gossip.servers());
+        let (gossip, members) = (
+            &self.inputs.cluster.gossip,
+            self.inputs.cluster.gossip.servers(),
+        );
         let announced = alive_servers(&members).map(|(member, _)| &member.info);
         let servers = announced.map(|server| (server.node_id, server.generation, server.version));
         let servers: Vec<_> = servers.collect();
@@ -184,8 +200,8 @@ impl CredentialRenewer {
         if !self.question.as_mut()?.attempt() {
             return None;
         }
-        let question = call::enrolment(self.joiner.question()?);
-        let json = self.components.router.ask(question).await.ok()?;
+        let question = call::enrolment(self.inputs.joiner.question()?);
+        let json = self.inputs.cluster.router.ask(question).await.ok()?;
         self.is_outdated |= json.expose().parse::<bool>().ok()?;
         self.question = None;
         // The leader may also have changed this node's grants.
@@ -196,7 +212,7 @@ impl CredentialRenewer {
     async fn look_for_new_settings(&mut self) {
         if Instant::now() >= self.settings_due {
             self.settings_due = Instant::now() + SETTINGS_INTERVAL;
-            self.has_new_settings = self.joiner.has_new_settings().await;
+            self.has_new_settings = self.inputs.joiner.has_new_settings().await;
         }
     }
 
@@ -210,15 +226,16 @@ impl CredentialRenewer {
         if !self.renewal.is_due() {
             return;
         }
-        let troubles = self.components.tls.troubles(self.trusted_at.elapsed());
+        let troubles = self.inputs.tls.troubles(self.trusted_at.elapsed());
         // If this agent refuses a server, a new join token may have the pin of its CA.
         let has = |is: fn(&Fault) -> bool| !is_served && troubles.iter().any(|it| is(&it.fault));
         let is_rejected = has(|it| matches!(it, Fault::Ours(_)));
         let is_doubtful = self.is_outdated
             || is_rejected
             || has(|it| matches!(it, Fault::Theirs(_)))
-            || self.inherited.is_some() && self.components.access.tokens.is_issued_refused();
+            || self.inherited.is_some() && self.inputs.tokens.is_issued_refused();
         let Some(renewed) = self
+            .inputs
             .joiner
             .renew(is_doubtful || self.has_new_settings)
             .await
@@ -242,8 +259,8 @@ impl CredentialRenewer {
 
     /// Whether this client's own cluster has refused it. A successor may only be holding it back.
     fn is_final(&self, failure: &JoinFailure) -> bool {
-        let members = self.components.gossip.servers();
-        let own = self.components.membership.cluster();
+        let members = self.inputs.cluster.gossip.servers();
+        let own = self.inputs.cluster.membership.cluster();
         failure.is_refusal
             && alive_servers(&members).any(|(server, role)| {
                 failure.server == Some(role.rpc_addr) && server.info.cluster == own
@@ -255,29 +272,28 @@ impl CredentialRenewer {
     /// from its successor, and its outdated services in DNS.
     async fn withdraw(&self) {
         // With `auto_encrypt` the gossip key makes a member, not the enrolment.
-        if !self.joiner.stored.gets_keys() {
+        if !self.inputs.joiner.stored.gets_keys() {
             return;
         }
-        if let Err(error) = self.joiner.stored.set_aside().await {
+        if let Err(error) = self.inputs.joiner.stored.set_aside().await {
             warn!(target: "agent", error = %chain(&error), "cannot store that this node has to enrol again");
             return;
         }
         warn!(target: "agent", "the servers refuse this node, so it leaves the cluster until it can enrol again");
-        self.components.gossip.leave().await;
-        let _already_ending = self.components.end.try_send(End::Restart);
+        self.inputs.cluster.gossip.leave().await;
+        self.inputs.cluster.tasks.end_agent(End::Restart);
     }
 
     /// Restarts a client without `node_name` under the name that a server offers.
     async fn take_name(&mut self) {
-        let (components, now) = (&self.components, Instant::now());
-        let offered = self.joiner.offered_name();
-        let Some(name) = offered.filter(|_| components.config.enrolment.secure_join.takes_name)
-        else {
+        let (inputs, now) = (&self.inputs, Instant::now());
+        let offered = self.inputs.joiner.offered_name();
+        let Some(name) = offered.filter(|_| inputs.config.enrolment.secure_join.takes_name) else {
             self.rename_at = None;
             return;
         };
         let at = self.rename_at.get_or_insert_with(|| {
-            if components.config.node_name == self.host || !self.joiner.stored.awaits_keys() {
+            if inputs.config.node_name == self.host || !self.inputs.joiner.stored.awaits_keys() {
                 return now;
             }
             warn!(target: "agent", member = %name, wait_ms = RENAME_PAUSE.as_millis(),
@@ -288,18 +304,17 @@ impl CredentialRenewer {
             return;
         }
         *at = now + RENAME_PAUSE;
-        if let Err(error) =
-            inherit::store_name(&components.dir, self.host.clone(), name.clone()).await
+        if let Err(error) = inherit::store_name(&inputs.dir, self.host.clone(), name.clone()).await
         {
             warn!(target: "agent", error = %chain(&error), "cannot store the node name, will retry");
             return;
         }
-        if self.joiner.stored.former.as_ref() == Some(&name) {
+        if self.inputs.joiner.stored.former.as_ref() == Some(&name) {
             warn!(target: "agent", member = %name,
                 "the host has a new name, but this node keeps its enrolled one; to rename it, set node_name and give it a new token");
         } else {
             info!(target: "agent", member = %name, "taking the node name that the servers' rule gives");
         }
-        let _already_ending = components.end.try_send(End::Restart);
+        inputs.cluster.tasks.end_agent(End::Restart);
     }
 }

@@ -12,10 +12,9 @@ use quorate_base::datadir::DataDir;
 use quorate_base::host::open_regular;
 use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Step};
 use quorate_base::types::{Warning, chain};
+use quorate_cluster::membership::cluster_id::{Membership, is_member};
 use quorate_config::Config;
 use serde::{Deserialize, Serialize};
-
-use crate::membership::cluster_id::{Membership, is_member};
 
 const RECORD: &str = "secret-history";
 
@@ -68,7 +67,7 @@ impl History {
 
 /// Returns `file` at the step that this server has reached with it. Does blocking I/O. The error
 /// continues a sentence that names the file.
-pub(crate) fn resume(dir: &DataDir, file: &ClusterSecret) -> Result<ClusterSecret, String> {
+pub fn resume(dir: &DataDir, file: &ClusterSecret) -> Result<ClusterSecret, String> {
     // A new server never trusts the previous CA, which may be stolen.
     if matches!(Membership::remembered(dir), Ok(None)) {
         return Ok(file.at(Step::Done));
@@ -84,7 +83,7 @@ pub(crate) fn resume(dir: &DataDir, file: &ClusterSecret) -> Result<ClusterSecre
 }
 
 /// Call this before the server uses `file`, so that no restart takes it a step back.
-pub(crate) fn record(dir: &DataDir, file: &ClusterSecret) -> Result<(), String> {
+pub fn record(dir: &DataDir, file: &ClusterSecret) -> Result<(), String> {
     let now = History::of(file);
     if dir
         .load::<History>(RECORD)
@@ -116,7 +115,7 @@ pub(crate) fn refusal_at_start(dir: &DataDir, why: &str) -> String {
     )
 }
 
-pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
+pub fn read_file(path: &Path) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     let read =
         open_regular(path).and_then(|file| file.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes));
@@ -125,7 +124,7 @@ pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
 }
 
 /// The warning of a running server, which does not need the file.
-pub(crate) fn unusable(config: &Config, why: &str) -> Warning {
+pub fn unusable(config: &Config, why: &str) -> Warning {
     let path = config
         .secret
         .file

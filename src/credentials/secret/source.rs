@@ -6,17 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::log::info;
-use quorate_base::tls::ClusterSecret;
+use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::WarningCode;
+use quorate_cluster::{Cluster, End};
 use quorate_config::Config;
 use quorate_enrol::rereads::PATIENCE;
-use quorate_server::serve::local::Local;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::components::Components;
-use crate::error::End;
-use crate::settings::secret_history;
+use super::rotation::Rotation;
+use super::{SecretInUse, history};
 
 /// The pauses between two runs of `secret_command`, each of which may call a cloud.
 const USUAL_PAUSE: Duration = Duration::from_mins(15);
@@ -39,9 +38,9 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn new(components: &Components) -> Self {
+    pub(super) fn new(settings: watch::Receiver<Arc<Config>>) -> Self {
         Self {
-            settings: components.settings.watch(),
+            settings,
             ran_at: Instant::now(),
             is_asked: false,
             was_slow: false,
@@ -58,19 +57,15 @@ impl Source {
     }
 
     /// Switches to the source's content if that has changed. An unusable one only raises a warning.
-    pub(super) async fn reread(
-        &mut self,
-        components: &Components,
-        local: &Local,
-        operator_waits: bool,
-    ) {
-        self.is_asked |= local.issuer().was_asked_for_stage();
+    pub(super) async fn reread(&mut self, rotation: &Rotation, operator_waits: bool) {
+        self.is_asked |= rotation.local.issuer().was_asked_for_stage();
         let is_reloaded = self.settings.has_changed().unwrap_or_default();
         let config = Arc::clone(&self.settings.borrow_and_update());
         let taken = if let Some(path) = config.secret.file.clone() {
-            let bytes = components
+            let bytes = rotation
+                .secret
                 .dir
-                .work(move |_| secret_history::read_file(&path))
+                .work(move |_| history::read_file(&path))
                 .await;
             if !is_reloaded
                 && self.accepted.is_some()
@@ -79,33 +74,33 @@ impl Source {
                 return;
             }
             let file = bytes.clone().and_then(|bytes| ClusterSecret::parse(&bytes));
-            let taken = take(components, file).await;
+            let taken = take(&rotation.cluster, &rotation.secret, file).await;
             self.accepted = bytes.ok().filter(|_| taken.is_ok());
             taken
         } else if let Some(content) = config.secret.content.clone().filter(|_| is_reloaded) {
-            take(components, Ok(content)).await
+            take(&rotation.cluster, &rotation.secret, Ok(content)).await
         } else if !config.secret.command.0.is_empty()
-            && (is_reloaded || self.is_due(components, operator_waits))
+            && (is_reloaded || self.is_due(&rotation.secret.tls, operator_waits))
         {
             let began = Instant::now();
             let output = super::run_command(&config).await;
             self.was_slow = began.elapsed() > PATIENCE / 2;
             (self.ran_at, self.is_asked) = (Instant::now(), false);
             let file = output.map_err(|why| format!("cannot be fetched: {why}"));
-            take(components, file).await
+            take(&rotation.cluster, &rotation.secret, file).await
         } else {
             return;
         };
-        let warning = taken
-            .err()
-            .map(|why| secret_history::unusable(&config, &why));
+        let warning = taken.err().map(|why| history::unusable(&config, &why));
         self.outcome = warning
             .as_ref()
             .map_or(Ok(()), |warning| Err(warning.line.clone()));
-        components.warn(WarningCode::SecretFileUnusable, warning);
+        rotation
+            .warnings
+            .set(WarningCode::SecretFileUnusable, warning);
     }
 
-    fn is_due(&self, components: &Components, operator_waits: bool) -> bool {
+    fn is_due(&self, tls: &Tls, operator_waits: bool) -> bool {
         let has_failed = self.outcome.is_err();
         let pause = if operator_waits && !self.was_slow {
             Duration::ZERO
@@ -113,7 +108,7 @@ impl Source {
             PAUSE_OF_SLOW_COMMAND
         } else if self.is_asked {
             PAUSE_AFTER_QUESTION
-        } else if has_failed || !components.tls.troubles(PAUSE_AFTER_TLS_FAILURE).is_empty() {
+        } else if has_failed || !tls.troubles(PAUSE_AFTER_TLS_FAILURE).is_empty() {
             PAUSE_AFTER_TLS_FAILURE
         } else {
             USUAL_PAUSE
@@ -123,9 +118,13 @@ impl Source {
 }
 
 /// The error continues a sentence that names the file.
-async fn take(components: &Components, file: Result<ClusterSecret, String>) -> Result<(), String> {
+async fn take(
+    cluster: &Cluster,
+    secret: &SecretInUse,
+    file: Result<ClusterSecret, String>,
+) -> Result<(), String> {
     let file = file?;
-    if components
+    if secret
         .tls
         .secret()
         .is_some_and(|used| used.reveal() == file.reveal())
@@ -133,14 +132,14 @@ async fn take(components: &Components, file: Result<ClusterSecret, String>) -> R
         return Ok(());
     }
     info!(target: "agent", ca = file.ca_digest(), "found a new secret file");
-    if components.membership.cluster().is_none() {
+    if cluster.membership.cluster().is_none() {
         // A new server takes its gossip key from the file, which only a start does.
-        let _already_ending = components.end.try_send(End::Restart);
+        cluster.tasks.end_agent(End::Restart);
         return Ok(());
     }
-    let resumed = components
+    let resumed = secret
         .dir
-        .work(move |dir| secret_history::resume(dir, &file))
+        .work(move |dir| history::resume(dir, &file))
         .await;
-    super::switch_to(components, resumed?).await
+    secret.switch_to(resumed?).await
 }

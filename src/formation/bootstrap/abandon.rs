@@ -1,10 +1,10 @@
 //! `quorate operator bootstrap abandon`: lets an operator abort a bootstrap that cannot finish, for
 //! example because servers that accepted the proposal are permanently lost.
 
+use quorate_api::node::{Abandoned, NodeError};
 use quorate_autojoin::bootstrap::{self, Decision, Ledger, LedgerState, Raft, Waiting};
 use quorate_base::log::warn;
 use quorate_base::types::{Reason, chain};
-use quorate_http::{Abandoned, NodeError};
 
 use super::BootstrapDriver;
 
@@ -15,7 +15,7 @@ impl BootstrapDriver {
     /// # Errors
     /// `Failed` if this server has accepted no proposal, or the proposal can still make progress.
     /// Nothing is changed then.
-    pub(crate) async fn abandon(&self) -> Result<Abandoned, NodeError> {
+    pub async fn abandon(&self) -> Result<Abandoned, NodeError> {
         let mut ledger_store = self.ledger_store.lock().await;
         let ledger = ledger_store.ledger().clone();
         self.check_blocked(&ledger, &bootstrap::decide(&self.view(&ledger_store)))?;

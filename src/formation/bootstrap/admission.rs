@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use quorate_autojoin::bootstrap::{self, Admission, LedgerState, SenderCluster};
 use quorate_base::types::chain;
+use quorate_cluster::membership::conflicts;
 use tokio::sync::MutexGuard;
 
 use super::{BootstrapDriver, LedgerStore};
-use crate::membership::conflicts;
 
 impl BootstrapDriver {
     /// Checks whether to accept a raft message. The error explains a rejection.
@@ -18,7 +18,7 @@ impl BootstrapDriver {
     /// If this server has no cluster yet, it accepts the message only if it knows a member of the
     /// sender's cluster. A legitimate leader passes this check. The leader found this server
     /// through gossip, so gossip has also told this server about the leader's cluster.
-    pub(crate) async fn admit(
+    pub async fn admit(
         self: &Arc<Self>,
         sender: SenderCluster,
         message: &[u8],
@@ -61,12 +61,12 @@ impl BootstrapDriver {
     }
 
     /// Whether a recovery keeps this member out of raft.
-    pub(crate) fn is_held(&self) -> bool {
+    pub fn is_held(&self) -> bool {
         let is_member = self.published.ledger.borrow().cluster().is_some();
         is_member && self.published.sender.borrow().is_none()
     }
 
-    pub(crate) async fn lock_ledger(&self) -> MutexGuard<'_, LedgerStore> {
+    pub async fn lock_ledger(&self) -> MutexGuard<'_, LedgerStore> {
         self.ledger_store.lock().await
     }
 

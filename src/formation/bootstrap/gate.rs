@@ -16,7 +16,7 @@ use super::{ASK_DEADLINE, BootstrapDriver, messages};
 
 /// Whether this server may propose a cluster, or agree to one. It may always join one.
 #[derive(Debug, Clone)]
-pub(crate) enum Gate {
+pub enum Gate {
     Open,
     Closed,
     /// It may, and the cluster will begin from a backup.
@@ -27,26 +27,26 @@ pub(crate) enum Gate {
 
 /// The servers that are known to restore from the same place.
 #[derive(Debug, Clone)]
-pub(crate) struct Partners {
+pub struct Partners {
     /// Includes this server.
-    pub(crate) all: BTreeSet<RaftId>,
+    pub all: BTreeSet<RaftId>,
     /// Those that cannot read the backup, and so propose nothing.
-    pub(crate) stuck: BTreeSet<RaftId>,
+    pub stuck: BTreeSet<RaftId>,
 }
 
 /// How a new cluster succeeds a lost one.
 #[derive(Debug)]
-pub(crate) struct Plan {
-    pub(crate) bucket: Bucket,
-    pub(crate) old: ClusterId,
+pub struct Plan {
+    pub bucket: Bucket,
+    pub old: ClusterId,
     /// `None` if the new cluster starts a lineage.
-    pub(crate) last_of_lineage: Option<ClusterId>,
-    pub(crate) backup: Name,
-    pub(crate) index: u64,
-    pub(crate) own_machine: Option<Machine>,
-    pub(crate) partners: Partners,
+    pub last_of_lineage: Option<ClusterId>,
+    pub backup: Name,
+    pub index: u64,
+    pub own_machine: Option<Machine>,
+    pub partners: Partners,
     /// Whether the store lets only one claim succeed.
-    pub(crate) is_exclusive: bool,
+    pub is_exclusive: bool,
 }
 
 impl Gate {
@@ -66,7 +66,7 @@ impl Gate {
     }
 
     /// Whether all these servers may be members.
-    pub(crate) fn accepts(&self, mut servers: impl Iterator<Item = RaftId>) -> bool {
+    pub fn accepts(&self, mut servers: impl Iterator<Item = RaftId>) -> bool {
         match self.partners() {
             Some(partners) => servers.all(|server| partners.all.contains(&server)),
             None => matches!(self, Self::Open),
@@ -103,7 +103,7 @@ impl BootstrapDriver {
     }
 
     /// This server and the others that say they are blank; `None` while it takes part in a proposal.
-    pub(crate) async fn blank_servers(&self) -> Option<BTreeSet<RaftId>> {
+    pub async fn blank_servers(&self) -> Option<BTreeSet<RaftId>> {
         let view = self.view(&*self.ledger_store.lock().await);
         let others = view.blank().map(|peer| peer.server.raft_id);
         let all = others.chain([view.own.server.raft_id]).collect();
@@ -111,7 +111,7 @@ impl BootstrapDriver {
     }
 
     /// Why this server and these others could not bootstrap a cluster, even if all were blank.
-    pub(crate) fn obstacle_once_blank(&self, others: &BTreeSet<RaftId>) -> Option<String> {
+    pub fn obstacle_once_blank(&self, others: &BTreeSet<RaftId>) -> Option<String> {
         let mut view = self.view_of(Ledger::default(), Duration::ZERO);
         view.peers
             .retain(|_, peer| others.contains(&peer.server.raft_id));

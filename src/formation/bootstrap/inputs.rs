@@ -5,26 +5,26 @@ use std::sync::Arc;
 use quorate_autojoin::bootstrap::{self, Server};
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::Host;
+use quorate_cluster::membership::cluster_id::Membership;
+use quorate_cluster::membership::evidence::Evidence;
+use quorate_cluster::peers::Peers;
+use quorate_cluster::tasks::Tasks;
 use quorate_gossip::Gossip;
 use quorate_raft::{Raft, RaftError};
 use quorate_server::rpc::Pool;
 use quorate_server::serve::backups::Stores;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::error::End;
-use crate::membership::cluster_id::Membership;
-use crate::membership::evidence::Evidence;
-use crate::peers::Peers;
 use crate::server::admission::ServerAdmission;
 
 /// This server's identity and its settings for the bootstrap.
 #[derive(Debug, Clone)]
-pub(crate) struct BootstrapSettings {
+pub struct BootstrapSettings {
     /// This server's ids and address.
-    pub(crate) server: Server,
+    pub server: Server,
     /// `bootstrap_expect`, `-bootstrap` or neither.
-    pub(crate) expectation: bootstrap::Expectation,
+    pub expectation: bootstrap::Expectation,
     /// `bootstrap_safety`.
     pub(crate) safety: bootstrap::Safety,
     /// With `-dev`: the time from which join addresses that do not answer are no longer awaited.
@@ -42,24 +42,24 @@ impl BootstrapSettings {
 
 /// The modules that the bootstrap needs.
 #[derive(Debug, Clone)]
-pub(crate) struct Dependencies {
-    pub(crate) raft: Raft,
-    pub(crate) gossip: Gossip,
-    pub(crate) host: Arc<dyn Host>,
-    pub(crate) pool: Pool,
-    pub(crate) peers: Arc<Peers>,
-    pub(crate) admission: Arc<ServerAdmission>,
-    pub(crate) membership: Arc<Membership>,
-    pub(crate) evidence: watch::Receiver<Evidence>,
-    pub(crate) gate: watch::Receiver<super::Gate>,
+pub struct Dependencies {
+    pub raft: Raft,
+    pub gossip: Gossip,
+    pub host: Arc<dyn Host>,
+    pub pool: Pool,
+    pub peers: Arc<Peers>,
+    pub admission: Arc<ServerAdmission>,
+    pub membership: Arc<Membership>,
+    pub evidence: watch::Receiver<Evidence>,
+    pub gate: watch::Receiver<super::Gate>,
     /// Their keys sign the id of a successor.
-    pub(crate) stores: Option<Stores>,
-    pub(crate) end: mpsc::Sender<End>,
+    pub stores: Option<Stores>,
+    pub tasks: Tasks,
 }
 
 /// Why a step of the bootstrap failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum BootstrapError {
+pub enum BootstrapError {
     /// This server could not write its bootstrap state to disk. It has not told any other server
     /// about the unsaved state.
     #[error("write the bootstrap record")]

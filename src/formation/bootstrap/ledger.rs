@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Name under which this server's bootstrap state is stored in the data directory.
-pub(crate) const RECORD: &str = "founding";
+pub const RECORD: &str = "founding";
 
 /// Name of the marker file that distinguishes a new, empty raft log from a lost log. The file is
 /// created just before this server joins a cluster, and removed after raft's first write. If a
@@ -23,7 +23,7 @@ const HELD: &str = "survivor-held";
 
 /// The bootstrap record ([`Ledger`]), kept in sync with its file.
 #[derive(Debug)]
-pub(crate) struct LedgerStore {
+pub struct LedgerStore {
     dir: DataDir,
     ledger: Ledger,
     is_held: bool,
@@ -52,7 +52,7 @@ impl LedgerStore {
     ///
     /// # Errors
     /// If the record is damaged, or cannot be written.
-    pub(crate) async fn open(dir: DataDir) -> Result<Self, DataDirError> {
+    pub async fn open(dir: DataDir) -> Result<Self, DataDirError> {
         let ledger: Ledger = dir.load(RECORD)?.unwrap_or_default();
         let held: Option<ClusterId> = dir.load(HELD)?;
         let is_held = held.is_some() && held == ledger.cluster();
@@ -78,13 +78,13 @@ impl LedgerStore {
         Ok(ledger_store)
     }
 
-    pub(crate) const fn ledger(&self) -> &Ledger {
+    pub const fn ledger(&self) -> &Ledger {
         &self.ledger
     }
 
     /// Subscribes to the id of the cluster with which this server exchanges raft messages. The
     /// value also says whether that cluster has committed an entry.
-    pub(crate) fn sender(&self) -> watch::Receiver<Option<SenderCluster>> {
+    pub fn sender(&self) -> watch::Receiver<Option<SenderCluster>> {
         self.published.sender.subscribe()
     }
 
@@ -144,7 +144,7 @@ impl LedgerStore {
     ///
     /// # Errors
     /// If the disk write fails; the old ledger stays valid.
-    pub(crate) async fn write(&mut self, next: Ledger) -> Result<(), DataDirError> {
+    pub async fn write(&mut self, next: Ledger) -> Result<(), DataDirError> {
         self.store(RECORD, next.clone()).await?;
         if next.bound() != self.ledger.bound() {
             self.bound_since = Instant::now();
@@ -156,7 +156,7 @@ impl LedgerStore {
     }
 
     /// Takes this member out of raft, also after a restart, or with `false` lets it take part again.
-    pub(crate) async fn set_held(&mut self, is_held: bool) -> Result<(), DataDirError> {
+    pub async fn set_held(&mut self, is_held: bool) -> Result<(), DataDirError> {
         match self.ledger.cluster().filter(|_| is_held) {
             Some(cluster) => self.store(HELD, cluster).await?,
             None => self.dir.work(|dir| dir.remove(HELD)).await?,

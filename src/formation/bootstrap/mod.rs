@@ -30,18 +30,18 @@ use quorate_autojoin::why::{self, Readiness};
 use quorate_base::host::propagate_panic;
 use quorate_base::log::{debug, info, warn};
 use quorate_base::types::{ClusterId, NodeId, Reason, chain};
+use quorate_cluster::End;
+use quorate_cluster::membership::conflicts;
+use quorate_cluster::tasks::publish;
 use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
 use tokio::time::timeout_at;
 
-use crate::error::End;
-use crate::membership::conflicts;
-use crate::tasks::publish;
-
 use facts::ProposalStatuses;
-pub(crate) use facts::expectation;
-pub(crate) use gate::{Gate, Partners, Plan};
+pub use facts::expectation;
+pub use gate::{Gate, Partners, Plan};
 pub(crate) use inputs::{BootstrapError, BootstrapSettings, Dependencies};
-pub(crate) use ledger::{EMPTY_LOG_MARKER, LedgerStore, RECORD};
+pub use ledger::RECORD;
+pub(crate) use ledger::{EMPTY_LOG_MARKER, LedgerStore};
 
 /// Timeout for a bootstrap request to another server. It allows for a hundred round trips within a
 /// datacenter and a busy disk.
@@ -54,7 +54,7 @@ const ERROR_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs this server's part of the protocol that creates a new cluster.
 #[derive(Debug)]
-pub(crate) struct BootstrapDriver {
+pub struct BootstrapDriver {
     settings: BootstrapSettings,
     deps: Dependencies,
     ledger_store: Arc<Mutex<LedgerStore>>,
@@ -71,11 +71,7 @@ pub(crate) struct BootstrapDriver {
 }
 
 impl BootstrapDriver {
-    pub(crate) fn new(
-        settings: BootstrapSettings,
-        deps: Dependencies,
-        ledger_store: LedgerStore,
-    ) -> Self {
+    pub fn new(settings: BootstrapSettings, deps: Dependencies, ledger_store: LedgerStore) -> Self {
         Self {
             settings,
             deps,
@@ -91,24 +87,24 @@ impl BootstrapDriver {
     }
 
     /// The current status message of the bootstrap.
-    pub(crate) fn readiness(&self) -> Readiness {
+    pub fn readiness(&self) -> Readiness {
         self.readiness.borrow().clone()
     }
 
     /// Subscribes to the status message of the bootstrap.
-    pub(crate) fn watch(&self) -> watch::Receiver<Readiness> {
+    pub fn watch(&self) -> watch::Receiver<Readiness> {
         self.readiness.subscribe()
     }
 
     /// Subscribes to the bootstrap's progress: how many servers it needs and which are present. The
     /// value is `None` once a cluster exists.
-    pub(crate) fn progress(&self) -> watch::Receiver<Option<why::BootstrapProgress>> {
+    pub fn progress(&self) -> watch::Receiver<Option<why::BootstrapProgress>> {
         self.progress.subscribe()
     }
 
     /// Handles a bootstrap message from another server. If this server accepts a proposed cluster,
     /// it records that on disk before responding.
-    pub(crate) async fn answer(
+    pub async fn answer(
         self: &Arc<Self>,
         from: NodeId,
         message: &Message,
@@ -146,7 +142,7 @@ impl BootstrapDriver {
 
     /// Runs the protocol until this server is in a cluster. From then on, reports whether the
     /// cluster can elect a leader.
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub async fn run(self: Arc<Self>) {
         let first_join_round = async {
             conflicts::sources_tried(self.deps.evidence.clone()).await;
             self.sources_tried.send_replace(true);
@@ -270,7 +266,7 @@ impl BootstrapDriver {
     async fn wipe(&self, cluster: ClusterId) {
         warn!(target: "agent.server", cluster_id = %cluster,
             "the bootstrap proposal failed; restarting with empty raft state");
-        let _already_ending = self.deps.end.try_send(End::Restart);
+        self.deps.tasks.end_agent(End::Restart);
         std::future::pending::<()>().await;
     }
 

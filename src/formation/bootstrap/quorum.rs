@@ -9,12 +9,12 @@ use std::time::Duration;
 use quorate_autojoin::autopilot::quorum_lost;
 use quorate_autojoin::why::Readiness;
 use quorate_base::types::ClusterId;
+use quorate_cluster::voters::{peers, servers};
 use quorate_raft::Status;
 use quorate_raft::view::until;
 use tokio::time::timeout;
 
 use super::{BootstrapDriver, messages};
-use crate::server::autopilot::{peers, servers};
 
 /// How often the voters are checked while there is no leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -8,13 +8,13 @@ use std::time::Duration;
 use quorate_autojoin::join::Event;
 use quorate_autojoin::why::ServerReport;
 use quorate_base::types::MemberStatus;
+use quorate_cluster::membership::conflicts::ambiguity;
 use quorate_gossip::Roster;
 use quorate_gossip::members::{alive, other_servers};
 use tokio::time::Instant;
 
 use super::JoinDriver;
 use super::lookup::Source;
-use crate::membership::conflicts::ambiguity;
 
 /// After this long without a leader, the agent looks for other agents again, for example through
 /// `retry_join`. A normal election ends sooner.

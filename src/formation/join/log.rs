@@ -87,7 +87,7 @@ const fn cause(waker: Waker) -> &'static str {
 }
 
 /// Formats the error of each address that could not be joined, all on one line.
-pub(crate) fn failures(report: &JoinReport) -> String {
+pub fn failures(report: &JoinReport) -> String {
     let lines: Vec<String> = report
         .failed
         .iter()

@@ -7,7 +7,7 @@
 mod facts;
 mod files;
 mod log;
-pub(crate) mod lookup;
+pub mod lookup;
 mod memory;
 mod pause;
 mod remember;
@@ -33,29 +33,28 @@ use quorate_base::datadir::DataDir;
 use quorate_base::host::Host;
 use quorate_base::log::{error, warn};
 use quorate_base::types::{Address, FleetInterval, chain};
+use quorate_cluster::End;
+use quorate_cluster::membership::cluster_id::Membership;
+use quorate_cluster::membership::evidence::Evidence;
+use quorate_cluster::peers::ServerReason;
+use quorate_cluster::tasks::{Tasks, publish};
 use quorate_config::Config;
 use quorate_enrol::Joiner;
 use quorate_gossip::{Gossip, Roster};
 use quorate_raft::Raft;
 use quorate_raft::view::RaftView;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::error::End;
-use crate::membership::cluster_id::Membership;
-use crate::membership::evidence::Evidence;
-use crate::peers::ServerReason;
 use crate::server::admission::ServerAdmission;
-use crate::tasks::publish;
-use lookup::{Listed, Lookup, Unresolved};
-
 use files::Files;
-pub(crate) use log::failures;
+pub use log::failures;
 use lookup::announce::Announcement;
+use lookup::{Listed, Lookup, Unresolved};
 use memory::StoredAddresses;
-pub(crate) use sources::Sources;
-pub(crate) use status::{SourceStatus, provider_lacking_self};
+pub use sources::{SourceError, Sources};
+pub use status::{SourceStatus, provider_lacking_self};
 use work::JoinOutcome;
 pub(crate) use work::enrol_and_join;
 
@@ -74,20 +73,20 @@ const LIST_KEPT_MIN: Duration = Duration::from_secs(30);
 
 /// The dependencies of a [`JoinDriver`].
 #[derive(Debug)]
-pub(crate) struct Inputs {
-    pub(crate) settings: watch::Receiver<Arc<Config>>,
-    pub(crate) lookup: Lookup,
-    pub(crate) gossip: Gossip,
-    pub(crate) joiner: Option<Arc<Joiner>>,
-    pub(crate) raft: Option<Raft>,
+pub struct Inputs {
+    pub settings: watch::Receiver<Arc<Config>>,
+    pub lookup: Lookup,
+    pub gossip: Gossip,
+    pub joiner: Option<Arc<Joiner>>,
+    pub raft: Option<Raft>,
     /// Set on a server.
-    pub(crate) admission: Option<Arc<ServerAdmission>>,
-    pub(crate) raft_view: watch::Receiver<RaftView>,
+    pub admission: Option<Arc<ServerAdmission>>,
+    pub raft_view: watch::Receiver<RaftView>,
     pub(crate) server_status: watch::Receiver<ServerReason>,
-    pub(crate) membership: Arc<Membership>,
-    pub(crate) dir: DataDir,
-    pub(crate) host: Arc<dyn Host>,
-    pub(crate) end: mpsc::Sender<End>,
+    pub membership: Arc<Membership>,
+    pub dir: DataDir,
+    pub host: Arc<dyn Host>,
+    pub tasks: Tasks,
 }
 
 /// The result of a background task, such as an address lookup. `event` is fed to the join state
@@ -448,7 +447,7 @@ impl JoinDriver {
     fn give_up(&self) {
         let why = "agent: max join LAN retry exhausted, exiting".to_owned();
         error!(target: "agent", error = %why, "join failed");
-        let _already_ending = self.inputs.end.try_send(End::Failed(why));
+        self.inputs.tasks.end_agent(End::Failed(why));
     }
 
     /// Persists the members' addresses for the next start, if a write is due.

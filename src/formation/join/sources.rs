@@ -7,19 +7,28 @@ use std::net::SocketAddr;
 use quorate_autojoin::join::{self, Cost, Engine, SourceId};
 use quorate_base::datadir::PeerAddress;
 use quorate_base::types::Address;
+use quorate_cluster::membership::evidence::Evidence;
 use quorate_config::{Config, JoinSource};
 use quorate_providers::{Query, Secret};
 
 use super::SourceStatus;
 use super::lookup::Source;
 use super::remember::KEPT_MAX;
-use crate::error::AgentError;
-use crate::membership::evidence::Evidence;
 
 /// All sources of an agent.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Sources {
+pub struct Sources {
     entries: Vec<Source>,
+}
+
+/// An entry of `start_join` or `retry_join` cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+#[error("{setting} `{entry}`: {reason}")]
+pub struct SourceError {
+    pub setting: &'static str,
+    /// The entry, with secrets masked.
+    pub entry: String,
+    pub reason: String,
 }
 
 impl Sources {
@@ -27,7 +36,7 @@ impl Sources {
     ///
     /// # Errors
     /// The first entry that cannot be parsed.
-    pub(crate) fn parse(config: &Config) -> Result<Self, AgentError> {
+    pub fn parse(config: &Config) -> Result<Self, SourceError> {
         let retry = config.retry_join.iter().map(|text| ("retry_join", text));
         let start = config.start_join.iter().map(|text| ("start_join", text));
         let entry = |(setting, text): (_, &str)| parse(config, setting, text);
@@ -46,7 +55,7 @@ impl Sources {
     }
 
     /// Adds `auto_config.server_addresses`, without their ports: those are not for gossip.
-    fn with_servers(mut self, config: &Config) -> Result<Self, AgentError> {
+    fn with_servers(mut self, config: &Config) -> Result<Self, SourceError> {
         let settings = &config.enrolment.auto_config;
         for text in settings
             .server_addresses
@@ -104,13 +113,13 @@ impl Sources {
     }
 
     /// The sources that the settings name.
-    pub(crate) fn configured(&self) -> impl Iterator<Item = &Source> {
+    pub fn configured(&self) -> impl Iterator<Item = &Source> {
         let all = self.entries.iter();
         all.filter(|source| !matches!(source, Source::Remembered(_)))
     }
 
     /// The configured `provider=...` strings.
-    pub(crate) fn queries(&self) -> impl Iterator<Item = &Query> {
+    pub fn queries(&self) -> impl Iterator<Item = &Query> {
         self.entries.iter().filter_map(|entry| match entry {
             Source::Query(query) => Some(&**query),
             _ => None,
@@ -118,7 +127,7 @@ impl Sources {
     }
 
     /// The configured addresses and DNS names.
-    pub(crate) fn addresses(&self) -> Vec<String> {
+    pub fn addresses(&self) -> Vec<String> {
         let address = |source: &Source| match source {
             Source::Address(address) => Some(address.to_string()),
             _ => None,
@@ -200,8 +209,8 @@ pub(super) fn socket_addr(address: &Address) -> Option<SocketAddr> {
 /// Parses one `retry_join` or `start_join` entry. Entries are validated when the configuration is
 /// loaded. Parsing can still fail, because a program that embeds the agent can modify the `Config`
 /// later.
-fn parse(config: &Config, setting: &'static str, entry: &str) -> Result<Source, AgentError> {
-    let fail = |reason: String| AgentError::Source {
+fn parse(config: &Config, setting: &'static str, entry: &str) -> Result<Source, SourceError> {
+    let fail = |reason: String| SourceError {
         setting,
         entry: quorate_providers::internal::redact(entry),
         reason,

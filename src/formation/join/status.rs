@@ -11,11 +11,11 @@ use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::join::{self, Activity, SourceId};
 use quorate_autojoin::why::{Listing, LookupNotes, Source};
 use quorate_base::types::Reason;
+use quorate_cluster::membership::evidence::{Evidence, Instances, note_awaited};
 use tokio::time::Instant;
 
 use super::lookup::{self, Listed, Unresolved};
 use super::work::JoinOutcome;
-use crate::membership::evidence::{Evidence, Instances, note_awaited};
 
 /// Maximum number of addresses that the status report shows for each `retry_join` entry. An
 /// operator needs only a sample to recognise the hosts. The report also shows the total count.
@@ -27,7 +27,7 @@ const GAPS_SHOWN: usize = 8;
 /// The last known status of a join source, such as a `retry_join` entry. Times are stored as
 /// `Instant`s and converted to durations whenever the status is read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct SourceStatus {
+pub struct SourceStatus {
     pub(super) name: String,
     activity: Activity,
     failure: Option<Reason>,
@@ -37,7 +37,7 @@ pub(crate) struct SourceStatus {
     lookup_error: Option<String>,
     /// The last successful lookup and when it finished.
     listing: Option<(Listing, Instant)>,
-    pub(crate) notes: LookupNotes,
+    pub notes: LookupNotes,
     /// The machines that this lookup has described.
     machines: BTreeSet<Addresses>,
     is_partial: bool,
@@ -45,14 +45,14 @@ pub(crate) struct SourceStatus {
     awaited: Instances,
     /// Whether a provider's complete answer lacks this machine; `None` for other sources.
     lacks_self: Option<bool>,
-    pub(crate) last_join: JoinOutcome,
+    pub last_join: JoinOutcome,
     pub(super) busy_at: Option<Instant>,
     pub(super) failed_at: Option<Instant>,
     pub(super) next_at: Option<Instant>,
 }
 
 /// The first provider's name, if the complete answers of all providers lack this machine.
-pub(crate) fn provider_lacking_self(statuses: &[SourceStatus]) -> Option<&str> {
+pub fn provider_lacking_self(statuses: &[SourceStatus]) -> Option<&str> {
     let providers = || statuses.iter().filter(|status| status.lacks_self.is_some());
     let is_missing = providers().all(|status| status.lacks_self == Some(true));
     let first = providers().next().filter(|_| is_missing)?;
@@ -87,13 +87,13 @@ impl SourceStatus {
     }
 
     /// The source's name and its error, if its last lookup failed.
-    pub(crate) fn failed_lookup(&self) -> Option<String> {
+    pub fn failed_lookup(&self) -> Option<String> {
         let error = self.lookup_error.as_ref()?;
         Some(format!("{}: {error}", self.name))
     }
 
     /// The state of the source now.
-    pub(crate) fn now(&self) -> Source {
+    pub fn now(&self) -> Source {
         let until = |at: Instant| at.saturating_duration_since(Instant::now());
         let busy_at = self.activity.running_attempt().and(self.busy_at);
         let is_waiting = matches!(self.activity, Activity::Sleeping { .. });

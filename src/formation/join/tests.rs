@@ -8,12 +8,12 @@ use quorate_base::host::Real;
 use quorate_base::types::MemberStatus::{self, Alive, Failed};
 use quorate_base::types::testing::{member, server};
 use quorate_base::types::{ClusterId, Member, Reason, Role};
+use quorate_cluster::testing::{client, client_of};
 use quorate_config::testing::test_config;
 use tokio::time::advance;
 
 use super::lookup::Source;
 use super::*;
-use crate::route::tests::{client, client_of};
 
 /// A driver without join sources. Its engine goes idle once there are other members and a leader.
 struct World {
@@ -21,7 +21,6 @@ struct World {
     reported: watch::Sender<ServerReason>,
     _evidence: watch::Receiver<Evidence>,
     _statuses: watch::Receiver<Vec<SourceStatus>>,
-    _end: mpsc::Receiver<End>,
 }
 
 impl World {
@@ -33,7 +32,6 @@ impl World {
         let (reported, server_status) = watch::channel(None);
         let (evidence, seen) = watch::channel(Evidence::default());
         let (source_statuses, shown) = watch::channel(Vec::new());
-        let (end, ends) = mpsc::channel(1);
         let inputs = Inputs {
             joiner: None,
             settings: watch::channel(config).1,
@@ -46,7 +44,7 @@ impl World {
             membership: Arc::new(Membership::new(dir.clone(), Some(ClusterId::new(7)))),
             dir,
             host,
-            end,
+            tasks: Tasks::new().0,
         };
         let mut driver = JoinDriver::new(inputs, Sources::default(), evidence, source_statuses);
         driver.engine = Engine::new(Policy::default(), []);
@@ -56,7 +54,6 @@ impl World {
             reported,
             _evidence: seen,
             _statuses: shown,
-            _end: ends,
         }
     }
 

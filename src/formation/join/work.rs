@@ -28,7 +28,7 @@ const STAGGER: Duration = Duration::from_millis(200);
 
 /// What came of an attempt to join the addresses of one source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct JoinOutcome {
+pub struct JoinOutcome {
     /// The error message, including its causes.
     pub(super) error: Option<String>,
     pub(super) tried: Vec<SocketAddr>,
@@ -39,9 +39,9 @@ pub(crate) struct JoinOutcome {
     /// Addresses that accepted no connection.
     pub(super) silent: Vec<SocketAddr>,
     /// Addresses that accepted a connection, but did not speak the gossip protocol.
-    pub(crate) foreign: Vec<SocketAddr>,
+    pub foreign: Vec<SocketAddr>,
     /// Addresses that have neither accepted nor refused a connection.
-    pub(crate) timed_out: Vec<SocketAddr>,
+    pub timed_out: Vec<SocketAddr>,
     /// When the leader has asked this client to try its enrolment again.
     pub(super) retry_after: Option<Duration>,
     /// Whether a server of this client's cluster has answered, but has not enrolled it.

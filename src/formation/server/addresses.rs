@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 /// Gives raft the gossiped addresses of live servers. Repeats this whenever the raft configuration
 /// changes, because raft ignores a server's address until the server is in the configuration.
-pub(crate) async fn run(
+pub async fn run(
     mut members: watch::Receiver<Arc<[Member]>>,
     raft: Raft,
     mut view: watch::Receiver<RaftView>,

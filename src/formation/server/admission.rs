@@ -17,6 +17,9 @@ use quorate_base::host::sleep_to_tick;
 use quorate_base::log::debug;
 use quorate_base::tls::Tls;
 use quorate_base::types::{Health, Member, NodeId, Warning, WarningCode, short_list};
+use quorate_cluster::membership::evidence::Evidence;
+use quorate_cluster::peers::other_server_ports;
+use quorate_cluster::tasks::publish;
 use quorate_gossip::members::alive_servers;
 use quorate_gossip::{Gossip, StoredMembers};
 use quorate_raft::Raft;
@@ -27,10 +30,7 @@ use quorate_state::SERF_HEALTH;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::bootstrap::expectation;
-use crate::membership::evidence::Evidence;
-use crate::peers::other_server_ports;
-use crate::tasks::publish;
+use crate::bootstrap::expectation;
 
 /// How often a server asks the others while it keeps one out.
 const ROUND: Duration = Duration::from_secs(1);
@@ -42,19 +42,19 @@ const JOIN_PATIENCE: Duration = Duration::from_secs(5);
 
 /// What the admission needs of the agent.
 #[derive(Debug)]
-pub(crate) struct Inputs {
-    pub(crate) denies: bool,
-    pub(crate) tls: Tls,
-    pub(crate) raft: Raft,
-    pub(crate) gossip: Gossip,
-    pub(crate) pool: Pool,
-    pub(crate) evidence: watch::Receiver<Evidence>,
-    pub(crate) admitted: Arc<AdmittedServers>,
+pub struct Inputs {
+    pub denies: bool,
+    pub tls: Tls,
+    pub raft: Raft,
+    pub gossip: Gossip,
+    pub pool: Pool,
+    pub evidence: watch::Receiver<Evidence>,
+    pub admitted: Arc<AdmittedServers>,
 }
 
 /// One server's admission of the others.
 #[derive(Debug)]
-pub(crate) struct ServerAdmission {
+pub struct ServerAdmission {
     inputs: Inputs,
     /// Whether a join source or a `join` has led to another server.
     has_named_one: AtomicBool,
@@ -64,7 +64,7 @@ pub(crate) struct ServerAdmission {
 }
 
 impl ServerAdmission {
-    pub(crate) fn new(inputs: Inputs) -> Self {
+    pub fn new(inputs: Inputs) -> Self {
         Self {
             inputs,
             has_named_one: AtomicBool::new(false),
@@ -74,7 +74,7 @@ impl ServerAdmission {
     }
 
     /// The admitted servers; `None` if all are admitted.
-    pub(crate) fn admitted(&self) -> Option<BTreeSet<NodeId>> {
+    pub fn admitted(&self) -> Option<BTreeSet<NodeId>> {
         let inputs = &self.inputs;
         let is_enforced = inputs.denies && inputs.tls.lets_plain_be_server();
         inputs.admitted.enforce(is_enforced);
@@ -107,7 +107,7 @@ impl ServerAdmission {
     }
 
     /// Tells whether a member may get the data and a vote, if it is a server.
-    pub(crate) fn verdict(&self) -> impl Fn(&Member) -> bool {
+    pub fn verdict(&self) -> impl Fn(&Member) -> bool {
         let (admitted, trust) = (self.admitted(), self.inputs.gossip.trust());
         move |member| {
             let is_named = |all: &BTreeSet<NodeId>| all.contains(&member.info.node_id);
@@ -118,7 +118,7 @@ impl ServerAdmission {
     }
 
     /// The live servers that may not.
-    pub(crate) fn kept_out(&self) -> Vec<Member> {
+    pub fn kept_out(&self) -> Vec<Member> {
         let members = self.inputs.gossip.servers();
         let admits = self.verdict();
         let kept_out = alive_servers(&members).filter(|(member, _)| !admits(member));
@@ -126,7 +126,7 @@ impl ServerAdmission {
     }
 
     /// Admits those of these members that are servers, because the operator has named them.
-    pub(crate) fn admit(&self, members: &[NodeId]) {
+    pub fn admit(&self, members: &[NodeId]) {
         let servers = servers_among(&self.inputs.gossip, members);
         self.has_named_one
             .fetch_or(!servers.is_empty(), Ordering::Relaxed);
@@ -137,7 +137,7 @@ impl ServerAdmission {
     ///
     /// # Errors
     /// If this server is new, and the cluster's servers keep it out.
-    pub(crate) async fn joined(&self, members: &[NodeId]) -> Result<(), String> {
+    pub async fn joined(&self, members: &[NodeId]) -> Result<(), String> {
         let gossip = &self.inputs.gossip;
         if gossip.own().cluster.is_some() || cluster_servers(gossip).is_empty() {
             self.admit(members);
@@ -184,7 +184,7 @@ impl ServerAdmission {
     }
 
     /// Takes over whom the admitted servers admit, until the agent stops.
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub async fn run(self: Arc<Self>) {
         let Inputs { gossip, pool, .. } = &self.inputs;
         let mut servers = gossip.watch_servers();
         loop {
@@ -212,7 +212,7 @@ impl ServerAdmission {
 
     /// Says that this server is kept out, or names those that it keeps out. A new one lacks the others'
     /// word for the latter.
-    pub(crate) fn warning(&self) -> Option<Warning> {
+    pub fn warning(&self) -> Option<Warning> {
         if self.is_kept_out.load(Ordering::Relaxed) {
             return Some(self.own_warning());
         }

@@ -8,53 +8,53 @@ use quorate_base::datadir::owner::{Found, Log, Owner, Progress};
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, NodeId, RaftId};
+use quorate_cluster::membership::cluster_id::{PREDECESSORS, RECORD as CLUSTER};
 use quorate_config::Config;
 use quorate_raft::offline;
 use serde::{Deserialize, Serialize};
 
-use super::bootstrap::{EMPTY_LOG_MARKER, RECORD as LEDGER};
 use super::lost_writes::LostWrites;
 use super::rejoin_age;
-use crate::membership::cluster_id::{PREDECESSORS, RECORD as CLUSTER};
+use crate::bootstrap::{EMPTY_LOG_MARKER, RECORD as LEDGER};
 
 /// Records that a server has given its data up for a successor, and starts without it (ADR 62). The methods
 /// do blocking I/O.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct HandedOver {
-    pub(crate) cluster: ClusterId,
-    pub(crate) raft_id: RaftId,
+pub struct HandedOver {
+    pub cluster: ClusterId,
+    pub raft_id: RaftId,
 }
 
 impl HandedOver {
     const RECORD: &str = "handed-over";
 
-    pub(crate) fn load(dir: &DataDir) -> Result<Option<Self>, DataDirError> {
+    pub fn load(dir: &DataDir) -> Result<Option<Self>, DataDirError> {
         dir.load(Self::RECORD)
     }
 
-    pub(crate) fn store(self, dir: &DataDir) -> Result<(), DataDirError> {
+    pub fn store(self, dir: &DataDir) -> Result<(), DataDirError> {
         // The successor takes its predecessors from the store, and holds their clients at first.
         dir.remove(PREDECESSORS)?;
         dir.store(Self::RECORD, &self)
     }
 
     /// Removes the record after the restart, if there is one.
-    pub(crate) fn remove(dir: &DataDir) -> Result<(), DataDirError> {
+    pub fn remove(dir: &DataDir) -> Result<(), DataDirError> {
         Self::load(dir)?.map_or(Ok(()), |_| dir.remove(Self::RECORD))
     }
 }
 
 /// The server that starts.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Starting {
-    pub(crate) node_id: NodeId,
+pub struct Starting {
+    pub node_id: NodeId,
     is_id_configured: bool,
     /// The number of servers that it expects, if that is set.
     expect: Option<u32>,
 }
 
 impl Starting {
-    pub(crate) fn new(config: &Config, node_id: NodeId) -> Self {
+    pub fn new(config: &Config, node_id: NodeId) -> Self {
         Self {
             node_id,
             is_id_configured: config.node_id.is_some(),
@@ -66,7 +66,7 @@ impl Starting {
     }
 
     /// Returns the raft id to start with. Does blocking I/O.
-    pub(crate) fn raft_id(self, dir: &DataDir) -> Result<RaftId, DataDirError> {
+    pub fn raft_id(self, dir: &DataDir) -> Result<RaftId, DataDirError> {
         let ledger: Ledger = dir.load(LEDGER)?.unwrap_or_default();
         let id = if let Some(id) = dir.known_raft_id()? {
             self.keep_or_renew(dir, id, &ledger)?

@@ -8,27 +8,26 @@ use quorate_base::log::error;
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::duration::millis;
 use quorate_base::types::{RaftId, Warning, WarningCode, chain};
+use quorate_cluster::End;
 use serde::{Deserialize, Serialize};
-
-use crate::error::End;
 
 const RECORD: &str = "lost-writes";
 
 /// The last such loss. The methods that take a data directory do blocking I/O.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LostWrites {
+pub struct LostWrites {
     /// The raft id whose data has the writes.
-    pub(crate) raft_id: RaftId,
-    pub(crate) at_ms: u64,
+    pub raft_id: RaftId,
+    pub at_ms: u64,
 }
 
 impl LostWrites {
-    pub(crate) fn load(dir: &DataDir) -> Result<Option<Self>, DataDirError> {
+    pub fn load(dir: &DataDir) -> Result<Option<Self>, DataDirError> {
         dir.load(RECORD)
     }
 
     /// Records the loss, so that the next start sets the data aside. Returns how the agent has to end.
-    pub(crate) async fn record(self, dir: &DataDir) -> End {
+    pub async fn record(self, dir: &DataDir) -> End {
         error!(target: "agent.server", "the leader lacks writes that this server has committed");
         match dir.work(move |dir| dir.store(RECORD, &self)).await {
             Ok(()) => End::Restart,
@@ -37,7 +36,7 @@ impl LostWrites {
     }
 
     /// Raises the warning for a recent loss.
-    pub(crate) async fn report(dir: &DataDir, warnings: &Warnings, now_ms: u64) {
+    pub async fn report(dir: &DataDir, warnings: &Warnings, now_ms: u64) {
         let code = WarningCode::WritesLost;
         if let Ok(Some(loss)) = dir.work(Self::load).await
             && now_ms.saturating_sub(loss.at_ms) < millis(code.clear_after())

@@ -17,7 +17,7 @@ use quorate_base::types::{RaftId, chain};
 use quorate_raft::offline;
 use tokio::time::Instant;
 
-use crate::error::AgentError;
+use super::ServerError;
 
 /// Name of a file in the data directory. The file records when this server was last running, in
 /// milliseconds since the Unix epoch.
@@ -36,12 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Refuses to start a server that last ran too long ago. The check is skipped if the clock went
 /// back, or if the `last-seen` file is missing, as in data directories of older versions. Does
 /// blocking I/O.
-pub(crate) fn check(
-    dir: &DataDir,
-    own: RaftId,
-    max: Duration,
-    now_ms: u64,
-) -> Result<(), AgentError> {
+pub fn check(dir: &DataDir, own: RaftId, max: Duration, now_ms: u64) -> Result<(), ServerError> {
     let last: Option<u64> = dir.load(RECORD)?;
     let away = last.map_or(0, |last| now_ms.saturating_sub(last));
     if Duration::from_millis(away) <= max || is_only_voter(dir, own) {
@@ -50,7 +45,7 @@ pub(crate) fn check(
     let (hours, max_hours) = (away / 3_600_000, max.as_secs() / 3_600);
     let path = dir.path().map_or_default(PathBuf::from);
     // The message begins with Consul's wording.
-    Err(AgentError::Refused(format!(
+    Err(ServerError::Refused(format!(
         "refusing to rejoin cluster because server has been offline for more than the configured \
          server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the \
          setting if the other servers were offline too, because {} may hold the only copy of the \
@@ -63,7 +58,7 @@ pub(crate) fn check(
 }
 
 /// Tells the clock when this server last ran. Does blocking I/O.
-pub(crate) fn recall(dir: &DataDir, clock: &Clock) -> Result<(), AgentError> {
+pub(crate) fn recall(dir: &DataDir, clock: &Clock) -> Result<(), ServerError> {
     if let Some(then_ms) = dir.load(RECORD)? {
         clock.recall(then_ms);
     }
@@ -81,7 +76,7 @@ fn is_only_voter(dir: &DataDir, own: RaftId) -> bool {
 /// after each jump of the system clock. It is the latest time that it may be, so that a clock that
 /// is behind does not make the next start fail.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(dir: DataDir, clock: Arc<Clock>) {
+pub async fn run(dir: DataDir, clock: Arc<Clock>) {
     loop {
         let (noted, noted_ms) = (Instant::now(), clock.latest_ms());
         note(&dir, noted_ms).await;
@@ -96,7 +91,7 @@ pub(crate) async fn run(dir: DataDir, clock: Arc<Clock>) {
 }
 
 /// Stores `now_ms` as the time at which this server was last running.
-pub(crate) async fn note(dir: &DataDir, now_ms: u64) {
+pub async fn note(dir: &DataDir, now_ms: u64) {
     if let Err(error) = dir.work(move |dir| dir.store(RECORD, &now_ms)).await {
         warn!(target: "agent.server", error = %chain(&error), "cannot record that this server is running");
     }

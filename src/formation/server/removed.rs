@@ -8,21 +8,21 @@ use quorate_base::types::{ClusterId, RaftId, Reason};
 use quorate_state::RemovalEntry;
 use serde::{Deserialize, Serialize};
 
-use crate::error::AgentError;
+use super::ServerError;
 
 /// Name of a file in the data directory. The file records that an operator removed this server.
-pub(crate) const RECORD: &str = "removed";
+pub const RECORD: &str = "removed";
 
 /// The stored record of a removal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Verdict {
-    pub(crate) cluster: ClusterId,
-    pub(crate) entry: RemovalEntry,
+pub struct Verdict {
+    pub cluster: ClusterId,
+    pub entry: RemovalEntry,
 }
 
 impl Verdict {
     /// One line for the operator: who removed the server, when, and what to do.
-    pub(crate) fn message(&self, dir: &DataDir) -> String {
+    pub fn message(&self, dir: &DataDir) -> String {
         let RemovalEntry { removal, index } = &self.entry;
         let through = removal.through.as_ref();
         let through = through.map_or_else(String::new, |name| format!(", through {name}"));
@@ -41,17 +41,17 @@ impl Verdict {
 ///
 /// # Errors
 /// `Refused`, or the record cannot be read.
-pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
+pub fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), ServerError> {
     let verdict: Option<Verdict> = dir.load(RECORD)?;
     match verdict.filter(|verdict| verdict.entry.removal.raft_id == raft_id) {
-        Some(verdict) => Err(AgentError::Refused(verdict.message(dir))),
+        Some(verdict) => Err(ServerError::Refused(verdict.message(dir))),
         None => Ok(()),
     }
 }
 
 /// Converts the removal message to a readiness status. Drops the `removed: ` prefix, because it
 /// would repeat the reason code.
-pub(crate) fn readiness_of(message: &str) -> Readiness {
+pub fn readiness_of(message: &str) -> Readiness {
     let line = message.strip_prefix("removed: ").unwrap_or(message);
     Readiness::new(Reason::Removed, line)
 }

@@ -12,11 +12,10 @@ use quorate_api::warnings::{LIVE_WITHIN, Warnings, is_settling, log_readiness};
 use quorate_autojoin::why::{Diagnosis, Finding, Problem, Readiness, Report, Source};
 use quorate_base::host::lock;
 use quorate_base::types::Reason;
+use quorate_cluster::tasks::publish;
+use quorate_formation::join::SourceStatus;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
-
-use crate::join::SourceStatus;
-use crate::membership::member_log::Departures;
 
 /// Rate limit for logging the readiness status if its message has changed but its reason code has
 /// not. A change of the reason code, such as from `ready` to `no-leader`, is logged immediately.
@@ -24,7 +23,7 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// The published readiness status, and the time at which its reason code last changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Published {
+pub struct Published {
     diagnosis: Diagnosis,
     since: Instant,
     since_ms: u64,
@@ -37,26 +36,32 @@ type Logged = (Readiness, bool, Instant);
 /// A handle to the agent's readiness status: whether it is ready, and if not, why. Clones share the
 /// status.
 #[derive(Debug, Clone)]
-pub(crate) struct Why {
+pub struct Why {
     shown: watch::Sender<Published>,
-    pub(crate) source_statuses: watch::Receiver<Vec<SourceStatus>>,
+    source_statuses: watch::Receiver<Vec<SourceStatus>>,
     heartbeat: watch::Sender<Instant>,
     /// The progress messages so far of a graceful leave or shutdown; `None` until the leave or
     /// shutdown begins.
-    pub(crate) leaving: watch::Sender<Option<Vec<String>>>,
+    pub leaving: watch::Sender<Option<Vec<String>>>,
     /// Set if this server was removed from its cluster.
-    pub(crate) removed: watch::Sender<Option<Readiness>>,
-    pub(crate) warnings: Warnings,
-    pub(crate) left: Departures,
+    pub removed: watch::Sender<Option<Readiness>>,
+    pub warnings: Warnings,
+    /// Lets the crates below this one act on the readiness.
+    is_ready: watch::Sender<bool>,
     /// What other servers have just reported about themselves, by name.
-    pub(crate) reported: watch::Sender<BTreeMap<String, Readiness>>,
+    pub reported: watch::Sender<BTreeMap<String, Readiness>>,
     /// `None` if no readiness status has been logged yet.
     logged: Arc<Mutex<Option<Logged>>>,
 }
 
 impl Why {
     /// Creates the readiness status, initially `Starting`. `now_ms` is the current wall-clock time.
-    pub(crate) fn new(source_statuses: watch::Receiver<Vec<SourceStatus>>, now_ms: u64) -> Self {
+    pub fn new(
+        source_statuses: watch::Receiver<Vec<SourceStatus>>,
+        warnings: Warnings,
+        is_ready: watch::Sender<bool>,
+        now_ms: u64,
+    ) -> Self {
         let readiness = Readiness::plain(Reason::Starting);
         let findings = vec![Finding {
             check: "running",
@@ -78,15 +83,15 @@ impl Why {
             heartbeat: watch::Sender::new(Instant::now()),
             leaving: watch::Sender::default(),
             removed: watch::Sender::default(),
-            warnings: Warnings::default(),
-            left: Departures::default(),
+            warnings,
+            is_ready,
             reported: watch::Sender::default(),
             logged: Arc::default(),
         }
     }
 
     /// Reports that the agent is stopping or leaving.
-    pub(crate) fn leave(&self) {
+    pub fn leave(&self) {
         self.leaving.send_if_modified(|stages| {
             let is_new = stages.is_none();
             stages.get_or_insert_default();
@@ -96,7 +101,7 @@ impl Why {
 
     /// Reports that this server was removed from its cluster. Waits until the API shows the
     /// removal, with a timeout in case the readiness loop hangs.
-    pub(crate) async fn remove(&self, readiness: Readiness) {
+    pub async fn remove(&self, readiness: Readiness) {
         self.removed.send_replace(Some(readiness));
         let mut shown = self.watch();
         let published = shown.wait_for(|shown| shown.diagnosis.readiness.reason == Reason::Removed);
@@ -104,19 +109,19 @@ impl Why {
     }
 
     /// Records a progress message of the leave or shutdown.
-    pub(crate) fn note_step(&self, stage: String) {
+    pub fn note_step(&self, stage: String) {
         self.leaving
             .send_modify(|stages| stages.get_or_insert_default().push(stage));
     }
 
     /// The progress messages of the graceful leave or shutdown so far.
-    pub(crate) fn stages(&self) -> Vec<String> {
+    pub fn stages(&self) -> Vec<String> {
         self.leaving.borrow().clone().unwrap_or_default()
     }
 
     /// Returns the agent's readiness and the status of each join source, such as a `retry_join` or
     /// `start_join` entry. The caller adds the bootstrap's progress and the open addresses.
-    pub(crate) fn report(&self) -> Report {
+    pub fn report(&self) -> Report {
         let shown = self.shown.borrow().clone();
         Report {
             held: shown.since.elapsed(),
@@ -135,13 +140,13 @@ impl Why {
         }
     }
 
-    pub(crate) fn sources(&self) -> Vec<Source> {
+    fn sources(&self) -> Vec<Source> {
         let statuses = self.source_statuses.borrow();
         statuses.iter().map(SourceStatus::now).collect()
     }
 
     /// Waits until the agent's readiness, a warning or the status of a `retry_join` entry changes.
-    pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
+    pub fn next_change(&self) -> impl Future<Output = ()> + use<> {
         let (mut shown, mut source_statuses) = (self.watch(), self.source_statuses.clone());
         source_statuses.mark_unchanged();
         let mut warnings = self.warnings.watch();
@@ -161,22 +166,22 @@ impl Why {
     }
 
     /// The current reason code and its explanation.
-    pub(crate) fn readiness(&self) -> Readiness {
+    pub fn readiness(&self) -> Readiness {
         self.shown.borrow().diagnosis.readiness.clone()
     }
 
     /// Whether the readiness loop has run recently.
-    pub(crate) fn is_live(&self) -> bool {
+    pub fn is_live(&self) -> bool {
         self.heartbeat.borrow().elapsed() < LIVE_WITHIN
     }
 
     /// Subscribes to changes of the code, the message, the findings, and whether there is a cluster.
-    pub(crate) fn watch(&self) -> watch::Receiver<Published> {
+    pub fn watch(&self) -> watch::Receiver<Published> {
         self.shown.subscribe()
     }
 
     /// Only the readiness loop calls this.
-    pub(crate) fn publish(&self, diagnosis: Diagnosis, is_formed: bool, now_ms: u64) {
+    pub fn publish(&self, diagnosis: Diagnosis, is_formed: bool, now_ms: u64) {
         let reason = diagnosis.readiness.reason;
         self.heartbeat.send_replace(Instant::now());
         let held = match &*self.shown.borrow() {
@@ -199,6 +204,7 @@ impl Why {
             shown.is_formed = is_formed;
             true
         });
+        publish(&self.is_ready, reason == Reason::Ready);
     }
 
     /// Returns whether the readiness status `readiness` should be logged now, and if so, marks it as

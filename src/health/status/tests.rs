@@ -4,7 +4,7 @@ use super::*;
 
 fn why() -> Why {
     let (_sights, seen) = watch::channel(Vec::new());
-    Why::new(seen, 0)
+    Why::new(seen, Warnings::default(), watch::Sender::new(false), 0)
 }
 
 fn readiness_of(reason: Reason, line: &str) -> Readiness {

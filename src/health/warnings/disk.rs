@@ -4,14 +4,14 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_api::warnings::PROBE_INTERVAL;
+use quorate_api::warnings::{PROBE_INTERVAL, Warnings};
+use quorate_base::datadir::DataDir;
 use quorate_base::host::every;
 use quorate_base::telemetry::series;
 use quorate_base::types::{Warning, WarningCode};
+use quorate_cluster::Cluster;
 use quorate_raft::Raft;
 use tokio::time::Instant;
-
-use crate::components::Components;
 
 const MIB: u64 = 1 << 20;
 /// The free space that an agent with little data needs: the fixed part of the manual's allowance.
@@ -36,9 +36,8 @@ pub(super) struct SlowSyncs {
 
 impl SlowSyncs {
     /// Warns of slow syncs of the raft log, of snapshots and of records, including unfinished ones.
-    pub(super) fn sample(&mut self, components: &Components) {
-        let Components { dir, why, .. } = components;
-        let of_raft = components.raft().map(Raft::slowest_sync);
+    pub(super) fn sample(&mut self, cluster: &Cluster, dir: &DataDir, warnings: &Warnings) {
+        let of_raft = cluster.raft().map(Raft::slowest_sync);
         let slowest = dir.sync_times().slowest().max(of_raft.unwrap_or_default());
         if !slowest.is_zero() {
             series::DISK_SLOWEST_SYNC.record(slowest);
@@ -47,7 +46,8 @@ impl SlowSyncs {
             let place = dir
                 .path()
                 .unwrap_or_else(|| Path::new("the data directory"));
-            let (name, place) = (&components.gossip.own().name, place.display());
+            let name = cluster.gossip.own().name;
+            let place = place.display();
             let warning = Warning::new(
                 format!("a write to the disk of {place} has waited {time:?} or more for its fsync"),
                 format!(
@@ -55,7 +55,7 @@ impl SlowSyncs {
                      volume, check its limit of operations per second."
                 ),
             );
-            why.warnings.note(WarningCode::DiskSlow, warning);
+            warnings.note(WarningCode::DiskSlow, warning);
         }
     }
 
@@ -78,12 +78,12 @@ impl SlowSyncs {
 }
 
 /// Runs until the agent stops. Returns at once if the data directory is not on a disk.
-pub(super) async fn watch_space(Components { dir, why, .. }: &Components) {
+pub(super) async fn watch_space(dir: &DataDir, warnings: &Warnings) {
     let mut tick = every(PROBE_INTERVAL);
     while dir.path().is_some() {
         tick.tick().await;
         if let Some(Ok(warning)) = dir.work(|dir| dir.path().map(measure)).await {
-            why.warnings.set(WarningCode::DiskNearlyFull, warning);
+            warnings.set(WarningCode::DiskNearlyFull, warning);
         }
     }
 }

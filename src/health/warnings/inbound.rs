@@ -5,14 +5,15 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use quorate_api::warnings::SETTLING_TIME;
+use quorate_api::warnings::{SETTLING_TIME, Warnings};
 use quorate_autojoin::why::loopback_warning;
+use quorate_base::host::Host;
 use quorate_base::types::{Announcement, Warning, WarningCode};
+use quorate_cluster::Cluster;
 use quorate_gossip::members::other_servers;
 use quorate_gossip::{Counters, Gossip};
+use quorate_services::Services;
 use tokio::time::Instant;
-
-use crate::components::Components;
 
 /// What has arrived so far, and at which addresses.
 pub(super) struct Inbound {
@@ -27,11 +28,11 @@ pub(super) struct Inbound {
 }
 
 impl Inbound {
-    pub(super) fn new(components: &Components) -> Self {
-        let gossip = &components.gossip;
+    pub(super) fn new(cluster: &Cluster, host: &dyn Host) -> Self {
+        let gossip = &cluster.gossip;
         let mut watched = vec![gossip.own().gossip_addr.ip(), gossip.local_addr().ip()];
         watched.dedup();
-        watched.retain(|ip| !ip.is_unspecified() && !is_gone(components, *ip));
+        watched.retain(|ip| !ip.is_unspecified() && !is_gone(host, *ip));
         Self {
             watched,
             before: Counters::default(),
@@ -41,10 +42,16 @@ impl Inbound {
     }
 
     /// Sets three warnings, each of which explains the silence that the next one would report.
-    pub(super) fn sample(&mut self, components: &Components) {
-        let (gossip, warnings) = (&components.gossip, &components.why.warnings);
+    pub(super) fn sample(
+        &mut self,
+        cluster: &Cluster,
+        services: &Services,
+        host: &dyn Host,
+        warnings: &Warnings,
+    ) {
+        let (gossip, warnings) = (&cluster.gossip, warnings);
         let (now, own) = (gossip.counters(), gossip.own());
-        let gone = self.lost_address(components, &own);
+        let gone = self.lost_address(cluster, services, host, &own);
         self.is_deaf = gone.is_none() && is_udp_blocked(&self.before, &now).unwrap_or(self.is_deaf);
         self.before = now;
         if gone.is_some() || gossip.was_called() {
@@ -53,7 +60,7 @@ impl Inbound {
             self.call_due.get_or_insert_with(Instant::now);
         }
         let is_overdue = self.call_due.is_some_and(|at| at.elapsed() > SETTLING_TIME);
-        let unreached = on_loopback(components, &components.evidence.borrow().listed)
+        let unreached = on_loopback(cluster, host, &cluster.evidence.borrow().listed)
             .or_else(|| is_overdue.then(|| unreachable(&own, self.is_deaf)));
         let blocked = (self.is_deaf && unreached.is_none()).then(|| udp_blocked(&own));
         warnings.set(WarningCode::AddressGone, gone);
@@ -63,32 +70,42 @@ impl Inbound {
 
     /// The node is critical while an address is gone, and also on loopback. Gossip alone would keep it
     /// healthy, because it can still refute every suspicion.
-    fn lost_address(&self, components: &Components, own: &Announcement) -> Option<Warning> {
+    fn lost_address(
+        &self,
+        cluster: &Cluster,
+        services: &Services,
+        host: &dyn Host,
+        own: &Announcement,
+    ) -> Option<Warning> {
         self.watched.first()?;
-        let lost = self.watched.iter().find(|ip| is_gone(components, **ip));
+        let lost = self.watched.iter().find(|ip| is_gone(host, **ip));
         let warning = lost.map(|ip| address_gone(own, *ip));
         let fault = warning
             .clone()
-            .or_else(|| on_loopback(components, &BTreeSet::new()));
+            .or_else(|| on_loopback(cluster, host, &BTreeSet::new()));
         let line = fault.as_ref().map(|fault| fault.line.as_str());
-        components.services.set_address_fault(line);
+        services.set_address_fault(line);
         warning
     }
 }
 
-fn is_gone(components: &Components, ip: IpAddr) -> bool {
-    let bound = components.host.datagrams(SocketAddr::new(ip, 0));
+fn is_gone(host: &dyn Host, ip: IpAddr) -> bool {
+    let bound = host.datagrams(SocketAddr::new(ip, 0));
     bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
 }
 
 /// Warns of a loopback address if a live server or one of `listed` is on another machine.
-fn on_loopback(components: &Components, listed: &BTreeSet<SocketAddr>) -> Option<Warning> {
-    let own = components.gossip.own();
-    let servers = components.gossip.servers();
+fn on_loopback(
+    cluster: &Cluster,
+    host: &dyn Host,
+    listed: &BTreeSet<SocketAddr>,
+) -> Option<Warning> {
+    let own = cluster.gossip.own();
+    let servers = cluster.gossip.servers();
     let servers = other_servers(&servers, own.node_id).map(|server| server.info.gossip_addr);
     let peers = listed.iter().copied().chain(servers);
     loopback_warning(own.name.as_str(), own.gossip_addr.ip(), peers, || {
-        components.host.addresses()
+        host.addresses()
     })
 }
 

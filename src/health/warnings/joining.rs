@@ -4,30 +4,30 @@
 use std::collections::BTreeMap;
 
 use quorate_base::datadir::Reset;
-use quorate_base::tls::Fault;
+use quorate_base::tls::{Fault, Tls};
 use quorate_base::types::{MemberStatus, Reason, Warning, WarningCode, short_list};
+use quorate_cluster::Cluster;
+use quorate_cluster::membership::conflicts::kept_out;
+use quorate_formation::FormationStatus;
+use quorate_formation::join::{SourceStatus, provider_lacking_self};
 use quorate_gossip::ConflictKind;
-
-use crate::components::Components;
-use crate::join::{SourceStatus, provider_lacking_self};
-use crate::membership::conflicts::kept_out;
 
 const ADVICE: &str = "If that machine should join, check its `datacenter`, and that it has this \
     cluster's token, `ca_digest`, secret file, or key and certificate. If it belongs to another cluster, \
     correct its `retry_join`. `quorate preflight` there tells more.";
 
-pub(super) fn strangers(components: &Components) -> Option<Warning> {
+pub(super) fn turned_away(cluster: &Cluster, tls: &Tls) -> Option<Warning> {
     let counts_for = WarningCode::MachinesCannotJoin.clear_after();
-    let refused = components.gossip.trust().refused(counts_for);
+    let refused = cluster.gossip.trust().refused(counts_for);
     // A new server may be waiting for the very machines that it refuses.
-    let is_new_server = components.is_server() && components.membership.cluster().is_none();
-    if components.raft_view.borrow().leader.is_none() && !(is_new_server && refused.is_some()) {
+    let is_new_server = cluster.is_server() && cluster.membership.cluster().is_none();
+    if cluster.raft_view.borrow().leader.is_none() && !(is_new_server && refused.is_some()) {
         return None;
     }
     let mut causes = BTreeMap::new();
     // A wrong gossip key does not count, because other clusters look for their members at reused
     // addresses. Neither does a broken handshake, which any port scan causes.
-    if let Some((addr, at)) = components.gossip.unencrypted_caller()
+    if let Some((addr, at)) = cluster.gossip.unencrypted_caller()
         && at.elapsed() < counts_for
     {
         let cause = "it has no gossip key, and no `secure_join` block to get one";
@@ -37,12 +37,12 @@ pub(super) fn strangers(components: &Components) -> Option<Warning> {
         let cause = "its address is not admitted: run `quorate join` with it here, or see `serf_lan_allowed_cidrs`";
         causes.insert(ip, cause.to_owned());
     }
-    for failure in components.tls.troubles(counts_for) {
+    for failure in tls.troubles(counts_for) {
         if failure.is_caller && matches!(failure.fault, Fault::Ours(_)) {
             causes.insert(failure.addr.ip().to_canonical(), failure.fault.to_string());
         }
     }
-    for seen in components.gossip.conflicts().borrow().iter() {
+    for seen in cluster.gossip.conflicts().borrow().iter() {
         let conflict = &seen.conflict;
         // If this server was refused, its own `retry_join` leads there, which `other-cluster` says.
         let was_caller = conflict.refused_by.is_none();
@@ -59,7 +59,7 @@ pub(super) fn strangers(components: &Components) -> Option<Warning> {
     if causes.is_empty() {
         return None;
     }
-    for member in components.gossip.roster().iter() {
+    for member in cluster.gossip.roster().iter() {
         if member.status == MemberStatus::Alive {
             causes.remove(&member.info.gossip_addr.ip());
         }
@@ -69,11 +69,11 @@ pub(super) fn strangers(components: &Components) -> Option<Warning> {
 }
 
 /// Names the agents that gossip refuses, because a member has their name or node id.
-pub(super) fn duplicates(components: &Components) -> Option<Warning> {
-    components.raft_view.borrow().leader?;
+pub(super) fn duplicates(cluster: &Cluster) -> Option<Warning> {
+    cluster.raft_view.borrow().leader?;
     let counts_for = WarningCode::MachinesCannotJoin.clear_after();
     let warning = |kind, what: &str, remedy: &str| {
-        let agents = kept_out(&components.gossip, kind, counts_for);
+        let agents = kept_out(&cluster.gossip, kind, counts_for);
         Warning::naming(
             "a running member keeps these agents out:",
             agents.iter().map(|agent| format!("{agent} by its {what}")),
@@ -98,13 +98,13 @@ const AFTERWARDS: &str = "After the repair, a reload (`systemctl reload quorate`
     Restart the agent if a plug-in's keys have changed.";
 
 /// Behind a NAT, only the end of the join shows which of the listed addresses is this server's.
-pub(super) fn is_busy(components: &Components) -> bool {
-    let mut sources = components.why.sources().into_iter();
+pub(super) fn is_busy(formation: &FormationStatus) -> bool {
+    let mut sources = formation.shown_sources().into_iter();
     sources.any(|source| source.activity.running_attempt().is_some())
 }
 
-pub(super) fn failed_lookups(components: &Components) -> Option<Warning> {
-    let statuses = components.why.source_statuses.borrow();
+pub(super) fn failed_lookups(formation: &FormationStatus) -> Option<Warning> {
+    let statuses = &formation.sources;
     let failed = short_list(statuses.iter().filter_map(SourceStatus::failed_lookup));
     let first = statuses
         .iter()
@@ -118,11 +118,11 @@ pub(super) fn failed_lookups(components: &Components) -> Option<Warning> {
 }
 
 /// Without a leader, the agent's readiness tells what the lookups lack.
-pub(super) fn not_listed(components: &Components) -> Option<Warning> {
-    components.raft_view.borrow().leader?;
-    let statuses = components.why.source_statuses.borrow();
-    let provider = provider_lacking_self(&statuses)?;
-    let address = components.gossip.own().gossip_addr.ip();
+pub(super) fn not_listed(cluster: &Cluster, formation: &FormationStatus) -> Option<Warning> {
+    cluster.raft_view.borrow().leader?;
+    let statuses = &formation.sources;
+    let provider = provider_lacking_self(statuses)?;
+    let address = cluster.gossip.own().gossip_addr.ip();
     Some(Warning::new(
         format!("{provider} does not list this server ({address}), so new machines cannot find it"),
         "Give this machine the tag or label that `retry_join` searches for. `quorate discover \

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_api::warnings::PROBE_INTERVAL;
+use quorate_api::warnings::{PROBE_INTERVAL, Warnings};
 use quorate_autojoin::peers::{Probe, Question};
 use quorate_base::host::sleep_to_tick;
 use quorate_base::types::{FleetInterval, Warning, WarningCode, short_list};
+use quorate_cluster::Cluster;
+use quorate_cluster::peers::loses_large;
 use quorate_gossip::members::other_servers;
 use tokio::time::Instant;
 
-use crate::components::Components;
-use crate::peers::loses_large;
+use crate::status::Why;
 
 /// The interval at which a server asks others for their status.
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -57,12 +58,12 @@ impl ClientSchedule {
 
 /// On a server, fetches the status of those whose trouble it repeats: of the leader, which alone
 /// knows whether entries get through, or of all servers while there is no cluster.
-pub(super) async fn ask_reasons(components: &Components) {
-    let own = components.gossip.own().node_id;
-    while let Some(raft) = components.raft() {
+pub(super) async fn ask_reasons(cluster: &Cluster, why: &Why) {
+    let own = cluster.gossip.own().node_id;
+    while let Some(raft) = cluster.raft() {
         sleep_to_tick(ASK_EVERY).await;
-        let (members, leader) = (components.gossip.servers(), raft.status().leader);
-        let has_cluster = components.membership.cluster().is_some();
+        let (members, leader) = (cluster.gossip.servers(), raft.status().leader);
+        let has_cluster = cluster.membership.cluster().is_some();
         let asked = other_servers(&members, own).filter_map(|member| {
             let role = member.info.server()?;
             let leads = leader.as_ref().is_some_and(|(id, _)| *id == role.raft_id);
@@ -71,15 +72,12 @@ pub(super) async fn ask_reasons(components: &Components) {
             (leads || !has_cluster).then_some((name, Probe { to, addr, question }))
         });
         let asked: BTreeMap<String, Probe> = asked.collect();
-        components
-            .peers
-            .probe(asked.values().copied().collect())
-            .await;
-        components.why.reported.send_modify(|reported| {
+        cluster.peers.probe(asked.values().copied().collect()).await;
+        why.reported.send_modify(|reported| {
             reported.retain(|name, _| asked.contains_key(name));
             for (name, probe) in asked {
                 // Keep the last status after a failed probe: a stall can block this connection too.
-                if let Ok(readiness) = components.peers.table(|table, _| table.reason(probe.to)) {
+                if let Ok(readiness) = cluster.peers.table(|table, _| table.reason(probe.to)) {
                     reported.insert(name, readiness);
                 }
             }
@@ -89,25 +87,25 @@ pub(super) async fn ask_reasons(components: &Components) {
 
 /// Warns of servers that answer small requests but no large ones, before a write runs into that.
 #[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
-pub(super) async fn send_large(components: &Components) {
-    let own = components.gossip.own();
+pub(super) async fn send_large(cluster: &Cluster, warnings: &Warnings) {
+    let own = cluster.gossip.own();
     let (mut schedule, mut is_raised) = (ClientSchedule::default(), false);
     // A lost packet blocks everything behind it, so no other request may use these connections.
-    let new_pool = || components.router.pool().sibling();
+    let new_pool = || cluster.router.pool().sibling();
     let (mut kept, mut kept_since) = (new_pool(), Instant::now());
     loop {
         let pause = if own.server().is_some() {
             LARGE_EVERY.least
         } else {
             let jitter = rand::random_range(0.75..=1.0);
-            LARGE_EVERY.at(components.peers.fleet()).mul_f64(jitter)
+            LARGE_EVERY.at(cluster.peers.fleet()).mul_f64(jitter)
         };
         sleep_to_tick(pause).await;
-        let is_due = schedule.tick(components.peers.write_timeouts() > 0);
+        let is_due = schedule.tick(cluster.peers.write_timeouts() > 0);
         if own.server().is_none() && !is_due && !is_raised {
             continue;
         }
-        let members = components.gossip.servers();
+        let members = cluster.gossip.servers();
         let pool = &kept;
         let probes = other_servers(&members, own.node_id).map(|member| async move {
             let addr = member.info.server()?.rpc_addr;
@@ -129,7 +127,7 @@ pub(super) async fn send_large(components: &Components) {
                 ),
             )
         });
-        components.warn(WarningCode::LargePacketsLost, warning);
+        warnings.set(WarningCode::LargePacketsLost, warning);
     }
 }
 

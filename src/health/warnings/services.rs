@@ -2,35 +2,42 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use quorate_api::warnings::PROBE_INTERVAL;
-use quorate_base::host::{every, listening_sockets, run_blocking};
+use quorate_api::warnings::{PROBE_INTERVAL, Warnings};
+use quorate_base::host::{Host, every, listening_sockets, run_blocking};
 use quorate_base::types::{Service, Warning, WarningCode};
-
-use crate::components::Components;
+use quorate_cluster::Cluster;
+use quorate_config::Config;
+use quorate_services::Services;
 
 #[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
-pub(super) async fn watch(components: &Components) {
+pub(super) async fn watch(
+    cluster: &Cluster,
+    services: &Services,
+    config: &Config,
+    host: &dyn Host,
+    warnings: &Warnings,
+) {
     let mut tick = every(PROBE_INTERVAL);
     loop {
         tick.tick().await;
         let findings = [
-            on_loopback(components),
-            with_dots(components),
-            removed(components),
-            removed_as_critical(components),
-            flapping(components),
-            not_listening(components).await,
+            on_loopback(cluster, services),
+            with_dots(services, config),
+            removed(services),
+            removed_as_critical(services),
+            flapping(services),
+            not_listening(services, config, host).await,
         ];
-        components.warn(WarningCode::ServiceUnreachable, Warning::joined(findings));
+        warnings.set(WarningCode::ServiceUnreachable, Warning::joined(findings));
     }
 }
 
-fn on_loopback(components: &Components) -> Option<Warning> {
-    let gossip = &components.gossip;
+fn on_loopback(cluster: &Cluster, services: &Services) -> Option<Warning> {
+    let gossip = &cluster.gossip;
     if gossip.own().gossip_addr.ip().is_loopback() || gossip.roster().alive() < 2 {
         return None;
     }
-    let mut services = components.services.services();
+    let mut services = services.services();
     services.retain(|_, service| {
         service
             .address
@@ -45,9 +52,9 @@ fn on_loopback(components: &Components) -> Option<Warning> {
     )
 }
 
-fn with_dots(components: &Components) -> Option<Warning> {
-    components.config.dns.port?;
-    let mut services = components.services.services();
+fn with_dots(services: &Services, config: &Config) -> Option<Warning> {
+    config.dns.port?;
+    let mut services = services.services();
     services.retain(|_, service| service.name.contains('.'));
     Warning::naming(
         "DNS cannot find these services, because their names have a dot:",
@@ -56,26 +63,26 @@ fn with_dots(components: &Components) -> Option<Warning> {
     )
 }
 
-fn removed(components: &Components) -> Option<Warning> {
+fn removed(services: &Services) -> Option<Warning> {
     Warning::naming(
         "these services of the configuration files were deregistered:",
-        components.services.removed_since_loaded(),
+        services.removed_since_loaded(),
         "A reload registers them again.",
     )
 }
 
-fn removed_as_critical(components: &Components) -> Option<Warning> {
+fn removed_as_critical(services: &Services) -> Option<Warning> {
     Warning::naming(
         "deregister_critical_service_after has removed these services:",
-        components.services.removed_as_critical(),
+        services.removed_as_critical(),
         "If they still run, correct their checks, and register them again.",
     )
 }
 
-fn flapping(components: &Components) -> Option<Warning> {
+fn flapping(services: &Services) -> Option<Warning> {
     Warning::naming(
         "these checks keep failing and recovering:",
-        components.services.flapping(),
+        services.flapping(),
         "Each failure takes a service out of DNS. If the service is healthy, raise the check's \
          `timeout`, or its `ttl` to twice the time between two updates.",
     )
@@ -83,11 +90,11 @@ fn flapping(components: &Components) -> Option<Warning> {
 
 /// Compares the services whose checks probe another address with the machine's sockets. It does not
 /// connect, because some programs lock a host out after connections that send nothing.
-async fn not_listening(components: &Components) -> Option<Warning> {
-    let probed = components.services.passing_by_address();
+async fn not_listening(services: &Services, config: &Config, host: &dyn Host) -> Option<Warning> {
+    let probed = services.passing_by_address();
     probed.first()?;
-    let node = components.config.advertise_addr;
-    let own = components.host.addresses();
+    let node = config.advertise_addr;
+    let own = host.addresses();
     let mut suspects: Vec<_> = probed
         .iter()
         .filter(|(service, checked)| checks_elsewhere(service, *checked, node, &own))

@@ -3,15 +3,15 @@
 use quorate_autojoin::cloud::{META_CLOUD, META_ZONE, REGION_IS_ZONE};
 use quorate_base::datadir::Reset;
 use quorate_base::types::{MemberStatus, Warning, short_list};
+use quorate_cluster::Cluster;
+use quorate_cluster::voters::zones;
+use quorate_config::Config;
 use quorate_gossip::members::{alive_servers, holder};
 use quorate_raft::{PeerStatus, Raft};
 
-use crate::components::Components;
-use crate::server::autopilot::zones;
-
-pub(super) fn few(components: &Components) -> Option<Warning> {
-    let status = components.raft()?.status();
-    let expected = usize::try_from(components.config.bootstrap_expect?).ok()?;
+pub(super) fn few(cluster: &Cluster, config: &Config) -> Option<Warning> {
+    let status = cluster.raft()?.status();
+    let expected = usize::try_from(config.bootstrap_expect?).ok()?;
     let voters = status.voters().count();
     (status.leader.is_some() && voters < expected).then(|| {
         let names = short_list(status.voters().map(|voter| &voter.peer.name));
@@ -30,8 +30,8 @@ fn zone_tag(raft: &Raft) -> Option<String> {
     (!tag.is_empty()).then(|| tag.clone())
 }
 
-pub(super) fn without_zone(components: &Components) -> Option<Warning> {
-    let raft = components.raft()?;
+pub(super) fn without_zone(cluster: &Cluster) -> Option<Warning> {
+    let raft = cluster.raft()?;
     let tag = zone_tag(raft)?;
     let (zones, status) = (zones(raft, &tag), raft.status());
     let lacking = status
@@ -50,8 +50,8 @@ pub(super) fn without_zone(components: &Components) -> Option<Warning> {
     (!names.is_empty()).then(|| Warning::new(line, advice))
 }
 
-pub(super) fn in_one_zone(components: &Components) -> Option<Warning> {
-    let raft = components.raft()?;
+pub(super) fn in_one_zone(cluster: &Cluster) -> Option<Warning> {
+    let raft = cluster.raft()?;
     let (status, state, tag) = (raft.status(), raft.shared_state(), zone_tag(raft));
     let has_no_zones = |voter: &PeerStatus| {
         let cloud = state.node_meta(voter.peer.node_id, META_CLOUD);
@@ -72,8 +72,8 @@ pub(super) fn in_one_zone(components: &Components) -> Option<Warning> {
     ))
 }
 
-pub(super) fn dead(components: &Components) -> Option<Warning> {
-    let (status, members) = (components.raft()?.status(), components.gossip.servers());
+pub(super) fn dead(cluster: &Cluster) -> Option<Warning> {
+    let (status, members) = (cluster.raft()?.status(), cluster.gossip.servers());
     // Without a leader, no command can remove a voter.
     status.leader.as_ref()?;
     let has_failed = |voter: &&PeerStatus| {
@@ -99,8 +99,8 @@ pub(super) fn dead(components: &Components) -> Option<Warning> {
 }
 
 /// Describes a live server whose raft id belongs to another live server.
-pub(super) fn conflict(components: &Components) -> Option<Warning> {
-    let (status, members) = (components.raft()?.status(), components.gossip.servers());
+pub(super) fn conflict(cluster: &Cluster) -> Option<Warning> {
+    let (status, members) = (cluster.raft()?.status(), cluster.gossip.servers());
     alive_servers(&members).find_map(|(member, role)| {
         let id = role.raft_id;
         let listed = status.peer(id).map(|it| it.peer.name.as_str());

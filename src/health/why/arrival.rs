@@ -3,11 +3,10 @@
 
 use quorate_autojoin::why::Awaited;
 use quorate_base::types::Member;
+use quorate_cluster::voters::zones;
 use quorate_gossip::members::{alive_servers, expected};
 use quorate_raft::{Raft, Status};
 use quorate_server::serve::stopping::draining_servers;
-
-use crate::server::autopilot::zones;
 
 /// The progress of a server, new or returning, until it is ready for the first time.
 #[derive(Debug)]

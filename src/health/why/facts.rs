@@ -7,14 +7,17 @@ use std::time::Duration;
 
 use quorate_autojoin::why::{Facts, ProbedServer, Readiness, Refused, Source, Voter};
 use quorate_base::types::{Member, MemberStatus, NodeId, Reason};
+use quorate_cluster::Cluster;
+use quorate_cluster::membership::conflicts;
+use quorate_config::Config;
+use quorate_formation::FormationStatus;
 use quorate_gossip::members::{alive_servers, other_servers};
 use quorate_raft::{Raft, Status};
 use tokio::time::Instant;
 
+use super::ReadinessLoop;
 use super::peers::{leader_unreached, port_unreached};
-use crate::components::Components;
-use crate::membership::conflicts;
-use crate::server::bootstrap::BootstrapDriver;
+use crate::subjects::Statuses;
 
 /// How long this agent keeps reporting that another agent used the wrong gossip key. A joining
 /// agent retries within 30 s by default, so the report stays up while the problem persists.
@@ -32,75 +35,89 @@ pub(super) struct Gatherer {
 }
 
 impl Gatherer {
-    pub(super) fn facts(&mut self, components: &Components) -> Facts {
-        let (own, roster) = (components.gossip.own(), components.gossip.roster());
+    pub(super) fn facts(&mut self, observed: &ReadinessLoop, now: &Statuses) -> Facts {
+        let (own, roster) = (
+            observed.cluster.gossip.own(),
+            observed.cluster.gossip.roster(),
+        );
         let members = Arc::clone(roster.servers());
         let is_alone = roster.is_alone(own.node_id);
-        let status = components.raft().map(Raft::status);
+        let status = observed.cluster.raft().map(Raft::status);
         let is_led = status
             .as_ref()
             .is_some_and(|status| status.leader.is_some());
         let servers: Vec<_> = other_servers(&members, own.node_id)
             .map(|member| member.info.name.to_string())
             .collect();
-        let is_registered = *components.registered.borrow();
-        let troubles = components.tls.troubles(Duration::MAX);
+        let is_registered = *observed.registered.borrow();
+        let troubles = observed.tls.troubles(Duration::MAX);
         let mut facts = Facts {
             name: own.name.to_string(),
             rpc_addr: own.server().map(|role| role.rpc_addr),
             is_server: status.is_some(),
-            leaving: components.why.leaving.borrow().clone(),
-            removed: components.why.removed.borrow().clone(),
-            cluster: components.membership.cluster(),
+            leaving: observed.why.leaving.borrow().clone(),
+            removed: observed.why.removed.borrow().clone(),
+            cluster: observed.cluster.membership.cluster(),
             is_alone,
             is_led,
             is_current: self.is_current(status.as_ref(), is_registered),
-            refusal: conflicts::refusal(&components.gossip),
-            ambiguity: conflicts::ambiguity(&components.gossip),
-            strangers: conflicts::refused_agents(&components.gossip),
-            lacking: lacking(components, servers.len()),
-            tls_called: conflicts::tls(&components.tls, &roster, false),
-            tls_caller: conflicts::tls(&components.tls, &roster, true),
-            is_called_with_another_key: self
-                .is_called_with_another_key(components.gossip.counters().turned_key, is_alone),
-            founding: components.bootstrap().map(BootstrapDriver::readiness),
+            refusal: conflicts::refusal(&observed.cluster.gossip),
+            ambiguity: conflicts::ambiguity(&observed.cluster.gossip),
+            strangers: conflicts::refused_agents(&observed.cluster.gossip),
+            lacking: lacking(&observed.config, servers.len()),
+            tls_called: conflicts::tls(&observed.tls, &roster, false),
+            tls_caller: conflicts::tls(&observed.tls, &roster, true),
+            is_called_with_another_key: self.is_called_with_another_key(
+                observed.cluster.gossip.counters().turned_key,
+                is_alone,
+            ),
+            founding: now.formation.bootstrap.clone(),
             voters: status
                 .as_ref()
                 .map_or_default(|status| voters(status, &members)),
-            not_calling: components
+            not_calling: observed
+                .cluster
                 .peers
                 .table(|table, now| table.not_calling(now).into_iter().collect()),
-            cut_off: cut_off(components).filter(|_| !is_led),
-            leader_unreached: components
+            cut_off: cut_off(&observed.cluster).filter(|_| !is_led),
+            leader_unreached: observed
+                .cluster
                 .peers
                 .table(|table, now| table.unreachable_leader(now).map(leader_unreached)),
             servers,
             gone: gone(&members),
-            told: components.peers.reason().borrow().clone(),
-            sources: sources(components),
-            server_ports: server_ports(components, &members, own.node_id),
-            reported: components.why.reported.borrow().clone(),
-            has_secret_file: components.tls.secret().is_some(),
+            told: observed.cluster.peers.reason().borrow().clone(),
+            sources: sources(&observed.cluster, &now.formation),
+            server_ports: server_ports(&observed.cluster, &members, own.node_id),
+            reported: observed.why.reported.borrow().clone(),
+            has_secret_file: observed.tls.secret().is_some(),
             has_wrong_dates: troubles
                 .first()
                 .is_some_and(|last| last.fault.is_about_dates()),
-            lacks_credentials: components.joiner.is_none()
-                && components.gossip.keys().is_none()
-                && components.tls.has_no_ca(),
+            lacks_credentials: !now.credentials.enrols
+                && observed.cluster.gossip.keys().is_none()
+                && observed.tls.has_no_ca(),
             servers_are_blank: alive_servers(&members)
                 .all(|(server, _)| server.info.cluster.is_none()),
-            disk_error: components.bootstrap().and_then(BootstrapDriver::disk_error),
-            writes_keep_failing: components.peers.write_timeouts() > 1,
-            foreign: foreign(components),
-            warnings: components.why.warnings.now(),
+            disk_error: now.formation.disk_error.clone(),
+            writes_keep_failing: observed.cluster.peers.write_timeouts() > 1,
+            foreign: foreign(&observed.cluster, &now.formation),
+            warnings: observed.why.warnings.now(),
             ..Facts::default()
         };
-        for entry in components.why.source_statuses.borrow().iter() {
+        for entry in &now.formation.sources {
             facts.lookups.insert(entry.now().name, entry.notes.clone());
             facts.timed_out.extend(&entry.last_join.timed_out);
         }
-        if let Some((raft, status)) = components.raft().zip(status) {
-            super::server::add_facts(&mut facts, components, raft, &status);
+        if let Some((raft, status)) = observed.cluster.raft().zip(status) {
+            super::server::add_facts(
+                &mut facts,
+                &observed.cluster,
+                &now.recovery,
+                &*observed.host,
+                raft,
+                &status,
+            );
         }
         facts
     }
@@ -143,12 +160,12 @@ impl Gatherer {
 }
 
 fn server_ports(
-    components: &Components,
+    cluster: &Cluster,
     members: &[Member],
     own: NodeId,
 ) -> BTreeMap<String, ProbedServer> {
     let ports = other_servers(members, own).filter_map(|member| {
-        let (role, peers) = (member.info.server()?, &components.peers);
+        let (role, peers) = (member.info.server()?, &cluster.peers);
         let error = peers.table(|table, _| table.failure(role.raft_id));
         let addr = role.rpc_addr;
         Some((member.info.name.to_string(), ProbedServer { addr, error }))
@@ -158,9 +175,9 @@ fn server_ports(
 
 /// The join addresses of other programs. An agent that was stopping looks the same, so members are
 /// left out.
-fn foreign(components: &Components) -> Vec<SocketAddr> {
-    let members = components.gossip.roster();
-    let statuses = components.why.source_statuses.borrow();
+fn foreign(cluster: &Cluster, formation: &FormationStatus) -> Vec<SocketAddr> {
+    let members = cluster.gossip.roster();
+    let statuses = &formation.sources;
     let all = statuses.iter().flat_map(|status| &status.last_join.foreign);
     let is_member = |addr| members.iter().any(|member| member.info.gossip_addr == addr);
     all.copied().filter(|addr| !is_member(*addr)).collect()
@@ -168,18 +185,18 @@ fn foreign(components: &Components) -> Vec<SocketAddr> {
 
 /// Detects that the cluster has a leader which cannot connect to this server. Returns a status
 /// message for the operator in that case, and `None` otherwise.
-fn cut_off(components: &Components) -> Option<Readiness> {
-    let peers = &components.peers;
+fn cut_off(cluster: &Cluster) -> Option<Readiness> {
+    let peers = &cluster.peers;
     let leaders = peers.table(|table, now| table.unheard_leaders(now));
     leaders.first()?;
-    let own = components.gossip.own().server()?.rpc_addr;
+    let own = cluster.gossip.own().server()?.rpc_addr;
     Some(port_unreached(own, &leaders))
 }
 
 /// Returns how many more servers are needed to reach `bootstrap_expect`. `others` is the number of
 /// servers present, not counting this server.
-fn lacking(components: &Components, others: usize) -> usize {
-    let expect = components.config.bootstrap_expect.unwrap_or(0);
+fn lacking(config: &Config, others: usize) -> usize {
+    let expect = config.bootstrap_expect.unwrap_or(0);
     let expect = usize::try_from(expect).unwrap_or(usize::MAX);
     expect.saturating_sub(others.saturating_add(1))
 }
@@ -214,19 +231,19 @@ fn voters(status: &Status, members: &[Member]) -> Vec<Voter> {
 
 /// The join sources, without the refusals that are no mistakes: by an agent that has moved, and by a
 /// client that has no gossip key yet because it waits to enrol.
-fn sources(components: &Components) -> Vec<Source> {
-    let moved = conflicts::moved(&components.gossip);
-    let is_new = components.membership.cluster().is_none();
-    let new_server = components.server.as_ref().filter(|_| is_new);
+fn sources(cluster: &Cluster, formation: &FormationStatus) -> Vec<Source> {
+    let moved = conflicts::moved(&cluster.gossip);
+    let is_new = cluster.membership.cluster().is_none();
+    let new_server = if is_new { cluster.local() } else { None };
     let is_mistake = |refusal: &Refused| match (refusal.reason, new_server) {
         (Reason::NodeIdConflict, _) => !moved.contains(&refusal.address),
         (Reason::KeyMismatch, Some(server)) => {
             let addr = refusal.address.parse::<SocketAddr>();
-            !addr.is_ok_and(|addr| server.local.issuer().is_awaited_by(addr.ip()))
+            !addr.is_ok_and(|addr| server.issuer().is_awaited_by(addr.ip()))
         }
         _ => true,
     };
-    let mut sources = components.why.sources();
+    let mut sources = formation.shown_sources();
     for source in &mut sources {
         source.refused.retain(is_mistake);
     }

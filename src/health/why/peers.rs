@@ -6,8 +6,9 @@ use std::net::SocketAddr;
 use quorate_autojoin::peers::{LEADER_SILENT_AFTER, Leader, UNCALLED_AFTER};
 use quorate_autojoin::why::{Readiness, ServerWord};
 use quorate_base::types::{MemberStatus, Reason, join_with};
+use quorate_cluster::Cluster;
 
-use crate::components::Components;
+use crate::status::Why;
 
 /// Builds the status message saying that the leader cannot reach this server at `own`. Other
 /// servers may disagree on who leads, so `leaders` can have several entries.
@@ -45,10 +46,11 @@ pub(super) fn leader_unreached(leader: &Leader) -> Readiness {
 }
 
 /// Asks every server for its readiness status. A server takes its own without asking.
-pub(crate) async fn of_servers(components: &Components) -> Vec<ServerWord> {
-    let Components { peers, gossip, .. } = components;
-    let own = components.is_server().then(|| components.why.readiness());
-    let (members, own_id) = (gossip.servers(), gossip.own().node_id);
+pub(crate) async fn of_servers(cluster: &Cluster, why: &Why) -> Vec<ServerWord> {
+    let Cluster { peers, gossip, .. } = cluster;
+    let own = cluster.is_server().then(|| why.readiness());
+    let members = gossip.servers();
+    let own_id = gossip.own().node_id;
     let probes = peers.table(|table, _| table.servers().collect());
     peers.probe(probes).await;
     let reasons = members.iter().filter_map(|member| {

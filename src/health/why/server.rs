@@ -4,27 +4,33 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use quorate_api::backups::BackupAvailability;
 use quorate_autojoin::why::{Facts, Stall, unbound_warning};
-use quorate_base::host::lock;
+use quorate_base::host::Host;
 use quorate_base::types::Member;
+use quorate_cluster::Cluster;
 use quorate_gossip::members::{alive, alive_servers, holder};
 use quorate_raft::{Raft, Status};
-
-use crate::components::Components;
+use quorate_recovery::RecoveryStatus;
 
 /// A disk with faster fsyncs cannot hold up an election or an entry for long enough to be reported.
 const SLOW_DISK: Duration = Duration::from_secs(1);
 
 /// Adds what only a server can observe.
-pub(super) fn add_facts(facts: &mut Facts, components: &Components, raft: &Raft, status: &Status) {
-    let (own, members) = (components.gossip.own(), components.gossip.servers());
+pub(super) fn add_facts(
+    facts: &mut Facts,
+    cluster: &Cluster,
+    recovery: &RecoveryStatus,
+    host: &dyn Host,
+    raft: &Raft,
+    status: &Status,
+) {
+    let (own, members) = (cluster.gossip.own(), cluster.gossip.servers());
     if status.leader.is_some() {
-        components.membership.has_left.store(false, Relaxed);
+        cluster.membership.has_left.store(false, Relaxed);
     }
-    facts.has_left = components.membership.has_left.load(Relaxed);
+    facts.has_left = cluster.membership.has_left.load(Relaxed);
     facts.slow_disks = raft.slow_disks(status, SLOW_DISK);
-    facts.stall = stall(components, status, &facts.slow_disks);
+    facts.stall = stall(cluster, status, &facts.slow_disks);
     let listed = status.peer(status.id).map(|own| own.peer.name.as_str());
     let holder = holder(&members, status.id, listed);
     facts.is_copy = holder.is_some_and(|holder| holder.info.node_id != own.node_id);
@@ -32,21 +38,21 @@ pub(super) fn add_facts(facts: &mut Facts, components: &Components, raft: &Raft,
         // The leader may have changed since the others were asked.
         facts.reported.retain(|name, _| *name == leader.name);
     } else if own.cluster.is_none() {
-        let members = components.gossip.members();
-        facts.listed_clients = listed_clients(components, &members);
-        let listed = components.evidence.borrow().listed.clone();
+        let members = cluster.gossip.members();
+        facts.listed_clients = listed_clients(cluster, &members);
+        let listed = cluster.evidence.borrow().listed.clone();
         if !listed.contains(&own.gossip_addr) {
-            let bound = components.gossip.local_addr();
-            facts.unbound = unbound_warning(bound, listed, &components.host.addresses());
+            let bound = cluster.gossip.local_addr();
+            facts.unbound = unbound_warning(bound, listed, &host.addresses());
         }
         facts.clients_of_lost_cluster = clients_of_lost_cluster(&members);
-        facts.restores_from = components.backups.first_url();
-        facts.is_store_empty = *lock(&components.backups.finding) == BackupAvailability::Empty;
+        facts.restores_from.clone_from(&recovery.store_url);
+        facts.is_store_empty = recovery.is_store_empty;
     }
 }
 
-fn stall(components: &Components, status: &Status, slow_disks: &[String]) -> Option<Stall> {
-    let stalled = components.peers.table(|table, _| table.stalled());
+fn stall(cluster: &Cluster, status: &Status, slow_disks: &[String]) -> Option<Stall> {
+    let stalled = cluster.peers.table(|table, _| table.stalled());
     let others = status.peers.iter().filter(|peer| peer.id != status.id);
     let behind = others.filter(|peer| stalled.contains(&peer.id));
     let mut behind: Vec<String> = behind.map(|peer| peer.peer.name.clone()).collect();
@@ -58,8 +64,8 @@ fn stall(components: &Components, status: &Status, slow_disks: &[String]) -> Opt
     })
 }
 
-fn listed_clients(components: &Components, members: &[Member]) -> Vec<String> {
-    let listed = &components.evidence.borrow().listed;
+fn listed_clients(cluster: &Cluster, members: &[Member]) -> Vec<String> {
+    let listed = &cluster.evidence.borrow().listed;
     let clients = alive(members).filter(|member| member.info.server().is_none());
     let clients = clients.filter(|member| listed.contains(&member.info.gossip_addr));
     clients.map(|member| member.info.name.to_string()).collect()

@@ -45,7 +45,7 @@ impl Metrics {
     pub fn of(node: &dyn Node) -> Self {
         let (config, own) = (node.telemetry(), node.own());
         let host = quorate_base::host::host_name().filter(|_| !config.disable_hostname);
-        let report = node.why();
+        let report = node.health().why();
         let mut gauges = own_gauges(&report, &own.stats);
         gauges.extend(warning_gauges(&report));
         gauges.extend(fleet_gauges(&own.stats));

@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
 use quorate_api::audit::AgentChange;
-use quorate_api::backups::{self, Choice, RecoveryReport};
+use quorate_api::backups;
 use quorate_api::fleet::FleetOverview;
 use quorate_api::node::{
     Abandoned, AutopilotReport, Chunks, Node, NodeError, Own, PeerName, Pending, RaftConfiguration,
@@ -225,7 +225,55 @@ fn state() -> State {
     state
 }
 
+impl backups::Recovery for FakeNode {
+    fn show_restore(&self, _taken_ms: Option<u64>) {}
+
+    fn stored_backups(&self) -> Pending<'_, Vec<backups::StoredBackup>> {
+        ready(Err(NodeError::NoLeader)).boxed()
+    }
+
+    fn read_backup(&self, _url: String) -> Pending<'_, Chunks> {
+        ready(Err(NodeError::NoLeader)).boxed()
+    }
+
+    fn recover(
+        &self,
+        _choice: backups::Choice,
+        _digest: Option<String>,
+    ) -> Pending<'_, backups::RecoveryReport> {
+        ready(Err(NodeError::Invalid(
+            "this agent is not a server".to_owned(),
+        )))
+        .boxed()
+    }
+}
+
+impl quorate_api::node::Health for FakeNode {
+    fn why(&self) -> Report {
+        self.report.lock().unwrap().clone()
+    }
+
+    fn why_changed(&self) -> BoxFuture<'static, ()> {
+        let mut reports = self.reports.subscribe();
+        self.waits.notify_one();
+        async move {
+            // `changed` fails only if the sender is dropped. The fake agent owns the sender and
+            // outlives every request.
+            drop(reports.changed().await);
+        }
+        .boxed()
+    }
+}
+
 impl Node for FakeNode {
+    fn recovery(&self) -> &dyn backups::Recovery {
+        self
+    }
+
+    fn health(&self) -> &dyn quorate_api::node::Health {
+        self
+    }
+
     fn own(&self) -> Own {
         Own {
             info: Announcement::clone(&self.members.lock().unwrap()[0].info),
@@ -440,48 +488,16 @@ impl Node for FakeNode {
         ready(Ok(())).boxed()
     }
 
-    fn show_restore(&self, _taken_ms: Option<u64>) {}
-
     fn backups(&self) -> Pending<'_, backups::Report> {
         ready(Ok(backups::Report::default())).boxed()
-    }
-
-    fn stored_backups(&self) -> Pending<'_, Vec<backups::StoredBackup>> {
-        ready(Err(NodeError::NoLeader)).boxed()
-    }
-
-    fn read_backup(&self, _url: String) -> Pending<'_, Chunks> {
-        ready(Err(NodeError::NoLeader)).boxed()
     }
 
     fn save_backup(&self) -> Pending<'_, String> {
         ready(Err(NodeError::NoLeader)).boxed()
     }
 
-    fn recover(&self, _choice: Choice, _digest: Option<String>) -> Pending<'_, RecoveryReport> {
-        ready(Err(NodeError::Invalid(
-            "this agent is not a server".to_owned(),
-        )))
-        .boxed()
-    }
-
     fn coordinate(&self) -> Option<Coordinate> {
         Some(Coordinate::initial())
-    }
-
-    fn why(&self) -> Report {
-        self.report.lock().unwrap().clone()
-    }
-
-    fn why_changed(&self) -> BoxFuture<'static, ()> {
-        let mut reports = self.reports.subscribe();
-        self.waits.notify_one();
-        async move {
-            // `changed` fails only if the sender is dropped. The fake agent owns the sender and
-            // outlives every request.
-            drop(reports.changed().await);
-        }
-        .boxed()
     }
 
     fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {

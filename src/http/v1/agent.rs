@@ -106,7 +106,7 @@ pub(crate) async fn reload(context: Context, _request: ApiRequest) -> HandlerRes
 pub(crate) async fn join(context: Context, request: ApiRequest) -> HandlerResult {
     let is_wan = request.params.non_empty("wan").is_some();
     // A server without a cluster cannot check a token. This is for its own machine only.
-    let is_new = context.own.server().is_some() && !context.node.why().is_formed;
+    let is_new = context.own.server().is_some() && !context.node.health().why().is_formed;
     let is_local = match context.reader.sender().initiator {
         Initiator::Client(ip) => {
             ip.to_canonical().is_loopback() || ip == context.own.gossip_addr.ip()

@@ -94,7 +94,10 @@ pub(crate) async fn recover(context: Context, request: ApiRequest) -> HandlerRes
         }
         digest = Some(params.value("apply").unwrap_or_default().to_owned());
     }
-    Reply::json(params, &context.node.recover(choice, digest).await?)
+    Reply::json(
+        params,
+        &context.node.recovery().recover(choice, digest).await?,
+    )
 }
 
 /// GET lists the backups in this server's store, or with `?url` decrypts one. PUT adds one.
@@ -105,11 +108,14 @@ pub(crate) async fn stored_backups(context: Context, request: ApiRequest) -> Han
     }
     let Some(url) = request.params.non_empty("url") else {
         context.confirm(Resource::Operator, Level::Read).await?;
-        return Reply::json(&request.params, &context.node.stored_backups().await?);
+        return Reply::json(
+            &request.params,
+            &context.node.recovery().stored_backups().await?,
+        );
     };
     // A backup holds all secrets.
     context.confirm(Resource::Acl, Level::Write).await?;
-    let chunks = context.node.read_backup(url.to_owned()).await?;
+    let chunks = context.node.recovery().read_backup(url.to_owned()).await?;
     Ok(Reply::stream(
         "application/x-gzip",
         Body::from_stream(chunks),

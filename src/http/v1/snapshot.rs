@@ -104,7 +104,7 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         replicate(&context, verified.export, verified.len, last).await?;
         info!(target: "agent", index = verified.index, "restored snapshot");
         if !context.is_remote() {
-            context.node.show_restore(verified.taken_ms);
+            context.node.recovery().show_restore(verified.taken_ms);
         }
         let mut report = verified.report;
         // This fails if the restore has replaced the caller's token, and so all ACL objects.

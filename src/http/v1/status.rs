@@ -55,7 +55,7 @@ pub(crate) async fn formed(context: Context, _request: ApiRequest) -> HandlerRes
 /// Probes send no token. So they always get the status and the code, but the line only if allowed.
 async fn probe(context: &Context, passes: fn(&Report) -> bool) -> Reply {
     let shows_details = context.shows_details().await;
-    let report = context.node.why();
+    let report = context.node.health().why();
     let text = if shows_details {
         report.line()
     } else {

@@ -18,8 +18,8 @@ pub(crate) async fn own(context: Context, request: ApiRequest) -> HandlerResult 
     let until = Instant::now() + request.params.wait(request.random)?;
     loop {
         let shows_details = context.shows_details().await;
-        let changed = context.node.why_changed();
-        let mut report = context.node.why();
+        let changed = context.node.health().why_changed();
+        let mut report = context.node.health().why();
         // This warning names tokens, nodes and keys, which the caller may not all read.
         if let Some(warning) = report.warnings.get_mut(&WarningCode::StateFilledBy)
             && shows_details

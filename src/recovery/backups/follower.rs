@@ -8,9 +8,9 @@ use quorate_backup::Name;
 use quorate_backup::bucket::BucketError;
 use quorate_base::types::{Warning, WarningCode};
 use quorate_raft::Peer;
+use quorate_server::protocol::call;
 
 use super::Backups;
-use crate::protocol::call;
 
 const ASK_INTERVAL: Duration = Duration::from_secs(10);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);

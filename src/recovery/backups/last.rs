@@ -15,21 +15,22 @@ use quorate_base::types::{ClusterId, chain};
 use quorate_raft::{Raft, Status, offline};
 use quorate_server::protocol::call;
 use quorate_server::serve::backups::Stores;
-use quorate_server::serve::backups::upload::{Upload, describe, position};
 use quorate_state::State;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::components::Components;
+use super::handover::reaches_store;
+use crate::backups::upload::{Upload, describe, position};
+use crate::server::ServerRecovery;
 
 /// The time for a step whose failure costs only a needless backup or a needless warning.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The time for the last backup.
-pub(crate) const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
+pub const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A server whose raft has shut down, so that its log is final.
 struct Stopped<'a> {
-    components: &'a Components,
+    recovery: &'a ServerRecovery,
     raft: &'a Raft,
     stores: &'a Stores,
     cluster: ClusterId,
@@ -42,11 +43,10 @@ struct Stopped<'a> {
     deadline: Instant,
 }
 
-impl Components {
+impl ServerRecovery {
     /// Call this once raft has shut down. `before` is its status from just before that.
     pub(crate) async fn take_last_backup(&self, before: &Status, before_ms: u64) {
-        let (Some((raft, stores)), Some(cluster)) =
-            (self.raft_and_stores(), self.membership.cluster())
+        let (Some(stores), Some(cluster)) = (&self.stores, self.cluster.membership.cluster())
         else {
             return;
         };
@@ -54,8 +54,8 @@ impl Components {
         let quorum_age = before.last_contact.filter(|_| before.is_leader());
         let storing = async {
             let stopped = Stopped {
-                components: self,
-                raft,
+                recovery: self,
+                raft: &self.raft,
                 stores,
                 cluster,
                 before,
@@ -93,8 +93,8 @@ impl Stopped<'_> {
         let Some((_, leader)) = leader.as_ref().filter(|(leader, _)| leader != id) else {
             return false;
         };
-        let (pool, addr) = (self.components.router.pool(), leader.rpc_addr);
-        self.components.reaches_store(addr, STEP_TIMEOUT).await
+        let (pool, addr) = (self.recovery.cluster.router.pool(), leader.rpc_addr);
+        reaches_store(&self.recovery.cluster, addr, STEP_TIMEOUT).await
             && call::stopping(*id)
                 .send(pool, addr, STEP_TIMEOUT)
                 .await
@@ -102,24 +102,24 @@ impl Stopped<'_> {
     }
 
     async fn store(&self) -> Result<(), BucketError> {
-        let (components, raft, stores) = (self.components, self.raft, self.stores);
+        let (recovery, raft, stores) = (self.recovery, self.raft, self.stores);
         let (state, term) = match self.last_entry {
             Some((index, term)) => (self.state_after(index).await?, term),
             // Only a leader has applied all that was acknowledged.
             None if self.before.is_leader() => (raft.state(), self.before.term),
             None => return Ok(()),
         };
-        if !components
+        if !recovery
             .backups
-            .may_back_up(&state, &components.membership.predecessors())
+            .may_back_up(&state, &recovery.cluster.membership.predecessors())
         {
             return Ok(());
         }
         let mut upload = Upload::new(
             state,
             raft,
-            &components.gossip,
-            components.clock.now_ms(),
+            &recovery.cluster.gossip,
+            recovery.clock.now_ms(),
             stores.keys(),
         )
         .await?;
@@ -139,7 +139,7 @@ impl Stopped<'_> {
             return Ok(self.raft.state());
         }
         let own = self.before.id;
-        let replayed = (self.components.dir)
+        let replayed = (self.recovery.dir)
             .work(move |dir| dir.location().map(|path| offline::last_state(path, own)));
         match replayed.await.transpose() {
             Ok(state) => Ok(state.unwrap_or_else(|| self.raft.state())),
@@ -177,7 +177,7 @@ impl Stopped<'_> {
 
     /// Only a restore at bootstrap reads the note. A disk that may be a copy must not speak for its original.
     async fn note_stop(&self, backup: Option<Position>) -> Result<(), BucketError> {
-        let is_needed = !self.components.backups.may_be_replaced();
+        let is_needed = !self.recovery.backups.may_be_replaced();
         let Some((index, term)) = self.last_entry.filter(|_| is_needed) else {
             return Ok(());
         };

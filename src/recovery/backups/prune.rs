@@ -6,8 +6,7 @@ use quorate_api::warnings::Warnings;
 use quorate_backup::bucket::{Bucket, BucketError};
 use quorate_backup::{Fork, Manifest, Name};
 use quorate_base::types::{Warning, WarningCode};
-
-use super::Stores;
+use quorate_server::serve::backups::Stores;
 
 /// After this many failed deletes, the rest waits for the next round.
 const FAILURES_MAX: usize = 5;

@@ -9,14 +9,14 @@ use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, ExponentialBackoff, RaftId};
 use quorate_raft::Freshness;
+use quorate_server::serve::backups::Saved;
+use quorate_server::serve::stopping::{draining_servers, is_ending};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Backups;
 use super::prune::Pruner;
 use super::revocations::Revocations;
-use super::status::Saved;
 use super::upload::{Upload, gossip_key, note_revert, position};
-use crate::serve::stopping::{draining_servers, is_ending};
 
 /// The pause after a failure. It doubles, up to the interval.
 const RETRY_MIN: Duration = Duration::from_secs(2);

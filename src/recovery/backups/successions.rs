@@ -18,7 +18,7 @@ const READ_INTERVAL: Duration = Duration::from_mins(1);
 pub(super) async fn show_restore(backups: &Backups) -> Option<()> {
     let mut cluster = backups.cluster.clone();
     let cluster = (*cluster.wait_for(Option::is_some).await.ok()?)?;
-    while backups.status.is_successor() {
+    while backups.status.state().is_successor {
         sleep(Duration::from_millis(500)).await;
     }
     let shown_ms = millis(WarningCode::BackupRestored.clear_after());
@@ -66,7 +66,7 @@ fn notice(restored: &Restored, record: &Location) -> Warning {
 }
 
 /// Shows an operator's restore on the agent that has carried it out.
-pub fn show_manual_restore(warnings: &Warnings, now_ms: u64, taken_ms: Option<u64>) {
+pub(crate) fn show_manual_restore(warnings: &Warnings, now_ms: u64, taken_ms: Option<u64>) {
     let notice = Warning::new(
         format!(
             "at {} an operator restored the snapshot of {}; later writes, if any, are lost",

@@ -15,14 +15,14 @@ use quorate_raft::{PeerStatus, Raft};
 use quorate_state::State;
 
 /// A state that is ready to be compared with a backup, or to become one.
-pub struct Upload {
+pub(crate) struct Upload {
     state: State,
-    pub label: Label,
+    pub(crate) label: Label,
     keys: Keys,
 }
 
 impl Upload {
-    pub async fn new(
+    pub(crate) async fn new(
         state: State,
         raft: &Raft,
         gossip: &Gossip,
@@ -45,7 +45,7 @@ impl Upload {
     }
 
     /// Stores and verifies the backup, and returns its size.
-    pub async fn store(&self, bucket: &Bucket, name: Name) -> Result<u64, BucketError> {
+    pub(crate) async fn store(&self, bucket: &Bucket, name: Name) -> Result<u64, BucketError> {
         let (state, label) = (self.state.clone(), self.label.clone());
         let (term, now_ms) = (label.position.term.unwrap_or_default(), label.taken_ms);
         let pack = move |to: &mut dyn io::Write| Archive::pack(&state, term, now_ms, to);
@@ -59,7 +59,7 @@ impl Upload {
 
     /// For a server that has stopped, and may lag. `led_until_ms` is when a quorum last confirmed it, if
     /// it has stopped as the leader. Returns the position of an intact backup that covers this state.
-    pub async fn store_last(
+    pub(crate) async fn store_last(
         &self,
         bucket: &Bucket,
         cluster: ClusterId,
@@ -139,7 +139,7 @@ pub(super) fn gossip_key(gossip: &Gossip) -> Option<Key> {
 }
 
 /// The position of a state that was taken from `raft`.
-pub fn position(state: &State, raft: &Raft) -> Position {
+pub(crate) fn position(state: &State, raft: &Raft) -> Position {
     let status = raft.status();
     let last_entry = status.last_log.or(status.snapshot);
     // Raft reports its log a moment late, and a leader's last entry is of its own term.
@@ -156,7 +156,7 @@ pub fn position(state: &State, raft: &Raft) -> Position {
 }
 
 /// A server with the machine from its entry in the catalog, in case the manifest lacks it.
-pub fn describe(raft: &Raft, server: &PeerStatus) -> Server {
+pub(crate) fn describe(raft: &Raft, server: &PeerStatus) -> Server {
     let state = raft.shared_state();
     let meta = |name| {
         state

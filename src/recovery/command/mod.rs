@@ -12,45 +12,37 @@ mod words;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_api::NodeError;
 use quorate_api::backups::RecoveryReport;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::recovery::{Choice, Data, Member, Plan, Succession, has_caught_up, plan};
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, chain};
-use quorate_http::NodeError;
-use quorate_raft::Raft;
+use quorate_cluster::End;
 use quorate_server::protocol::{SurvivorStep, call};
 use tokio::time::{Instant, sleep};
 
 use self::survey::{Recipient, Survey};
-use super::{SHARE_INTERVAL, TIMEOUT};
-use crate::components::Components;
-use crate::error::End;
-use crate::server::recover::{SUCCESSION, former};
+use crate::disk::{SUCCESSION, former};
+use crate::server::ServerRecovery;
+use crate::succession::{SHARE_INTERVAL, TIMEOUT};
 
 /// How often the server that took the command checks whether the others have its record.
 const SHARED_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const FACTS_CHANGED: &str = "the facts have changed since that plan, so nothing was done; run the \
     command again without --apply";
 
-impl Components {
+impl ServerRecovery {
     /// Returns the plan, after carrying it out if `digest` is given.
     pub(crate) async fn recover(
         &self,
         choice: Choice,
         digest: Option<String>,
     ) -> Result<RecoveryReport, NodeError> {
-        let Some(raft) = self.raft() else {
-            return invalid("this agent is a client; run this command on a server");
-        };
-        let command = Command {
-            components: self,
-            raft,
-        };
-        let survey = Box::pin(command.survey()).await;
+        let survey = Box::pin(self.survey()).await;
         let planned = plan(&survey.facts, choice);
         if let Ok(plan) = &planned {
-            Box::pin(command.verify_backup(plan)).await?;
+            Box::pin(self.verify_backup(plan)).await?;
         }
         let mut report = words::report(&survey, planned.as_ref(), self.dir.reset_advice());
         let Some(digest) = digest else {
@@ -60,22 +52,18 @@ impl Components {
             return invalid(report.obstacle.as_deref().unwrap_or(FACTS_CHANGED));
         };
         warn!(target: "agent", detail = report.lines.join(" "), "an operator has ordered a recovery");
-        Box::pin(command.apply(&plan, &survey, choice)).await?;
+        Box::pin(self.apply(&plan, &survey, choice)).await?;
         report.lines = vec![words::outcome(&plan, &survey)];
         Ok(report)
     }
 
     /// Goes on with the succession that this server has stored, if there is one.
-    pub(super) async fn resume_succession(&self) {
-        let mut is_due = self.membership.is_succession_due.lock().await;
-        let Some(raft) = self.raft().filter(|_| *is_due) else {
+    pub(crate) async fn resume_succession(&self) {
+        let mut is_due = self.is_succession_due.lock().await;
+        if !*is_due {
             return;
-        };
-        let command = Command {
-            components: self,
-            raft,
-        };
-        let is_done = Box::pin(command.resume()).await;
+        }
+        let is_done = Box::pin(self.resume()).await;
         *is_due = !matches!(is_done, Ok(true));
         drop(is_due);
         if let Err(error) = is_done {
@@ -83,15 +71,7 @@ impl Components {
             sleep(SHARE_INTERVAL).await;
         }
     }
-}
 
-/// The command on one server.
-struct Command<'a> {
-    components: &'a Components,
-    raft: &'a Raft,
-}
-
-impl Command<'_> {
     async fn apply(&self, plan: &Plan, survey: &Survey, choice: Choice) -> Result<(), NodeError> {
         match plan {
             Plan::ChangeBackup(name) => self.change_backup(*name).await,
@@ -136,10 +116,11 @@ impl Command<'_> {
     }
 
     async fn take_back(&self, folder: String) -> Result<(), NodeError> {
-        let Components { dir, end, .. } = self.components;
-        let stored = dir.work(move |dir| former::take_back_at_start(dir, &folder));
+        let stored = self
+            .dir
+            .work(move |dir| former::take_back_at_start(dir, &folder));
         stored.await.map_err(failed)?;
-        let _already_ending = end.try_send(End::Restart);
+        self.cluster.tasks.end_agent(End::Restart);
         Ok(())
     }
 
@@ -185,9 +166,9 @@ impl Command<'_> {
 
     async fn tell(&self, (to, addr): Recipient, step: SurvivorStep) -> Result<(), NodeError> {
         let Some(addr) = addr.filter(|_| to != self.raft.status().id) else {
-            return self.components.take_survivor_step(to, step).await;
+            return self.take_survivor_step(to, step).await;
         };
-        let pool = self.components.router.pool();
+        let pool = self.cluster.router.pool();
         let told = call::survivor_step(to, step).send(pool, addr, survey::ANSWER_TIMEOUT);
         told.await.map_err(|error| {
             NodeError::Failed(format!(
@@ -201,7 +182,7 @@ impl Command<'_> {
     /// Lets the cluster go on above the indexes that its future clients have seen. They have seen higher
     /// ones in a later cluster or a fork, and after a snapshot that was restored for them.
     async fn skip_indexes(&self, succession: &Succession) -> Result<(), NodeError> {
-        let membership = &self.components.membership;
+        let membership = &self.cluster.membership;
         let (Some(own), Data::Disk) = (membership.cluster(), succession.data) else {
             return Ok(());
         };
@@ -221,16 +202,16 @@ impl Command<'_> {
 
     /// Stores the succession. Unless it `is_due_now`, only the next start goes on with it.
     async fn remember(&self, succession: &Succession, is_due_now: bool) -> Result<(), NodeError> {
-        let mut is_due = self.components.membership.is_succession_due.lock().await;
+        let mut is_due = self.is_succession_due.lock().await;
         *is_due = is_due_now;
-        let (dir, succession) = (&self.components.dir, succession.clone());
+        let (dir, succession) = (&self.dir, succession.clone());
         let stored = dir.work(move |dir| dir.store(SUCCESSION, &succession));
         stored.await.map_err(failed)
     }
 
     /// Returns whether nothing is left to do.
     async fn resume(&self) -> Result<bool, NodeError> {
-        let dir = &self.components.dir;
+        let dir = &self.dir;
         let stored = dir.work(|dir| dir.load::<Succession>(SUCCESSION)).await;
         let Some(succession) = stored.map_err(failed)? else {
             return Ok(true);
@@ -250,9 +231,8 @@ impl Command<'_> {
 
     /// Does the part of a stored succession that is due, and returns whether that was the last.
     async fn advance(&self, mut succession: Succession) -> Result<bool, NodeError> {
-        let Components {
-            membership, config, ..
-        } = self.components;
+        let membership = &self.cluster.membership;
+        let config = &self.config;
         match (succession.data, membership.cluster()) {
             (Data::File, Some(_)) => {
                 if membership.predecessors().clients_follow(succession.old) != Some(false) {
@@ -284,11 +264,8 @@ impl Command<'_> {
 
     /// Puts the operator's word into the store, and records whose clients follow.
     async fn carry_out(&self, succession: &Succession) -> Result<(), NodeError> {
-        let Components {
-            membership,
-            backups,
-            ..
-        } = self.components;
+        let membership = &self.cluster.membership;
+        let backups = &self.backups;
         self.skip_indexes(succession).await?;
         // The store's driver records `old` once it has taken over, or has restored the backup.
         let awaits_store = matches!(succession.data, Data::Backup(_))
@@ -306,7 +283,7 @@ impl Command<'_> {
         if !lost.iter().all(|old: &ClusterId| merged.names(*old)) {
             return invalid("this cluster has reached its limit of predecessors");
         }
-        let recorded = self.components.record(record.clone()).await;
+        let recorded = self.successions.record(record.clone()).await;
         recorded.map_err(failed)?;
         Box::pin(self.until_shared(record)).await
     }
@@ -314,14 +291,14 @@ impl Command<'_> {
     /// Waits until a majority of the voters has copied `record`, so that it outlasts this server.
     /// A server without a cluster has no voters, and restarts now.
     async fn until_shared(&self, record: Predecessors) -> Result<(), NodeError> {
-        if self.components.membership.cluster().is_none() || record.len() == 0 {
+        if self.cluster.membership.cluster().is_none() || record.len() == 0 {
             return Ok(());
         }
         let deadline = Instant::now() + SHARE_INTERVAL * 3;
         loop {
             let status = self.raft.status();
             let asked = status.voters().map(async |voter| {
-                let (pool, addr) = (self.components.router.pool(), voter.peer.rpc_addr);
+                let (pool, addr) = (self.cluster.router.pool(), voter.peer.rpc_addr);
                 voter.id == status.id
                     || (call::predecessors().send(pool, addr, TIMEOUT).await)
                         .is_ok_and(|offer| offer.predecessors.merged(&record) == offer.predecessors)

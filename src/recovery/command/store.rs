@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
+use quorate_api::NodeError;
 use quorate_backup::bucket::{Bucket, BucketError};
 use quorate_backup::recovery::{Data, Plan, Succession};
 use quorate_backup::{Backup, Manifest, Name, Order, SuccessorRecord};
 use quorate_base::types::{ClusterId, Warning};
-use quorate_http::NodeError;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::super::advice::unusable;
-use super::super::observe::POLL_INTERVAL;
-use super::{Command, failed, invalid};
+use super::{failed, invalid};
+use crate::restore::advice::unusable;
+use crate::restore::observe::POLL_INTERVAL;
+use crate::server::ServerRecovery;
 
 /// How long a store that hangs may delay the command. A large backup is verified only before the
 /// bootstrap.
@@ -20,12 +21,12 @@ pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 const LISTENING_TIME: Duration = POLL_INTERVAL.saturating_add(Duration::from_secs(2));
 const LISTENING_PAUSE: Duration = Duration::from_secs(1);
 
-impl Command<'_> {
+impl ServerRecovery {
     /// The store and its manifest; `None` if this server has no store.
     pub(super) async fn open_store(
         &self,
     ) -> Result<Option<(Bucket, Option<Manifest>)>, BucketError> {
-        let Some((_, stores)) = self.components.raft_and_stores() else {
+        let Some(stores) = &self.stores else {
             return Ok(None);
         };
         let reading = async {
@@ -46,7 +47,7 @@ impl Command<'_> {
         else {
             return Ok(());
         };
-        let Some((_, stores)) = self.components.raft_and_stores() else {
+        let Some(stores) = &self.stores else {
             return Ok(());
         };
         let (bucket, keys) = (stores.first().await.map_err(failed)?, stores.keys());
@@ -60,8 +61,7 @@ impl Command<'_> {
     /// Gives a successor that has not restored yet another backup.
     pub(super) async fn change_backup(&self, name: Name) -> Result<(), NodeError> {
         let opened = self.open_store().await.map_err(failed)?;
-        let Some(((bucket, manifest), own)) = opened.zip(self.components.membership.cluster())
-        else {
+        let Some(((bucket, manifest), own)) = opened.zip(self.cluster.membership.cluster()) else {
             return invalid("this server has no backup store in which to choose another backup");
         };
         if manifest
@@ -85,8 +85,8 @@ impl Command<'_> {
 
     /// Takes the store from the succession's old cluster, if that has a claim to it.
     pub(super) async fn settle_store(&self, succession: &Succession) -> Result<(), NodeError> {
-        let (components, old) = (self.components, succession.old);
-        let own = components.membership.cluster();
+        let old = succession.old;
+        let own = self.cluster.membership.cluster();
         let Some((bucket, manifest)) = self.open_store().await.map_err(failed)? else {
             return Ok(());
         };
@@ -94,11 +94,11 @@ impl Command<'_> {
         let Some(manifest) = manifest.or_else(|| own.map(Manifest::new)) else {
             return Ok(());
         };
-        let given_to = components.as_server(self.raft.status().id);
+        let given_to = self.as_server();
         let is_undisputed = own == Some(manifest.cluster)
             && !manifest.has_replaced(manifest.cluster, &given_to)
-            && !components.backups.may_be_replaced();
-        let is_decided = manifest.is_lost() && components.membership.predecessors().names(old);
+            && !self.backups.may_be_replaced();
+        let is_decided = manifest.is_lost() && self.cluster.membership.predecessors().names(old);
         let backup = match succession.data {
             Data::File => return Ok(()),
             Data::Backup(None) if is_decided => return Ok(()),

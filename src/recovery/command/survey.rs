@@ -11,19 +11,19 @@ use quorate_backup::bucket::BucketError;
 use quorate_backup::recovery::{Facts, Member};
 use quorate_base::host::lock;
 use quorate_base::types::{ClusterId, RaftId};
+use quorate_cluster::Cluster;
+use quorate_cluster::membership::conflicts::FRESH;
 use quorate_gossip::ConflictKind;
 use quorate_gossip::members::alive_servers;
 use quorate_raft::Raft;
 use quorate_server::protocol::call;
 use tokio::time::timeout;
 
-use super::super::TIMEOUT;
-use super::super::partners::found_by_others;
-use super::Command;
 use super::store::STORE_TIMEOUT;
-use crate::components::Components;
-use crate::membership::conflicts::FRESH;
-use crate::server::recover::former;
+use crate::disk::former;
+use crate::restore::partners::found_by_others;
+use crate::server::ServerRecovery;
+use crate::succession::TIMEOUT;
 
 /// How long a survivor may take to replay its log, or to write a record.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -62,22 +62,21 @@ impl Survey {
     }
 }
 
-impl Command<'_> {
+impl ServerRecovery {
     pub(super) async fn survey(&self) -> Survey {
-        let components = self.components;
-        let predecessors = components.membership.predecessors();
+        let predecessors = self.cluster.membership.predecessors();
         let is_released = |old: &ClusterId| predecessors.clients_follow(*old) == Some(true);
         let (released, held) = predecessors.clusters().into_iter().partition(is_released);
         let mut survey = Survey {
             facts: Facts {
-                own: components.as_server(self.raft.status().id),
+                own: self.as_server(),
                 member: None,
                 set_aside: None,
                 manifest: None,
                 newest: None,
                 store_error: None,
-                backup_elsewhere: found_by_others(components).await,
-                existing_machines: lock(&components.backups.existing_machines).clone(),
+                backup_elsewhere: found_by_others(&self.cluster).await,
+                existing_machines: lock(&self.backups.existing_machines).clone(),
                 strangers: BTreeSet::new(),
                 running: Vec::new(),
                 held,
@@ -90,17 +89,17 @@ impl Command<'_> {
         if let Err(error) = Box::pin(self.read_store(&mut survey)).await {
             survey.facts.store_error = Some(error.to_string());
         }
-        if let Some(cluster) = components.membership.cluster() {
+        if let Some(cluster) = self.cluster.membership.cluster() {
             Box::pin(self.ask_servers(cluster, &mut survey)).await;
         } else {
-            let servers = components.gossip.servers();
+            let servers = self.cluster.gossip.servers();
             let alive = alive_servers(&servers).map(|(server, _)| &server.info);
             let running = alive.filter(|server| server.cluster.is_some());
             survey.facts.running = running.map(|server| server.name.to_string()).collect();
-            survey.facts.strangers = components.heard_from_clients().await;
-            survey.facts.strangers.extend(enrolling(components));
-            let heard = components.follower().await.heard;
-            let found = components.dir.work(move |dir| former::find(dir, &heard));
+            survey.facts.strangers = self.successions.heard_from_clients().await;
+            survey.facts.strangers.extend(enrolling(&self.cluster));
+            let heard = self.successions.follower().await.heard;
+            let found = self.dir.work(move |dir| former::find(dir, &heard));
             survey.facts.set_aside = found.await;
         }
         survey.facts.strangers.retain(|old| !is_released(old));
@@ -115,7 +114,7 @@ impl Command<'_> {
         if let Some(name) = newest.map(|newest| newest.name.to_string())
             && let Ok(Ok((header, ..))) = timeout(STORE_TIMEOUT, bucket.header(&name)).await
         {
-            let now_ms = self.components.clock.now_ms();
+            let now_ms = self.clock.now_ms();
             let age = Duration::from_millis(now_ms.saturating_sub(header.taken_ms));
             survey.backup_age = Some(age);
         }
@@ -126,25 +125,26 @@ impl Command<'_> {
     }
 
     async fn ask_servers(&self, cluster: ClusterId, survey: &mut Survey) {
-        let Self { components, raft } = *self;
-        let (backups, state) = (&components.backups, raft.shared_state());
-        let contacts = Box::pin(components.contacts(raft)).await;
+        let raft = &self.raft;
+        let backups = &self.backups;
+        let state = raft.shared_state();
+        let contacts = Box::pin(contacts(&self.cluster, raft)).await;
         let mut member = Member {
             cluster,
-            servers: components.describe_data().await.into_iter().collect(),
+            servers: self.describe_data().await.into_iter().collect(),
             unasked: Vec::new(),
             successor: successor(cluster, &contacts),
             others: BTreeSet::new(),
-            has_moved: backups.has_moved(),
-            is_fenced: backups.is_fenced(),
+            has_moved: backups.state().has_moved,
+            is_fenced: backups.state().is_fenced,
             obeys_store: backups.obeys_store,
             awaits_restore: backups.awaits_restore(raft) && !backups.may_be_replaced(),
             has_data: state.key_count() > 0 || state.restore_index() > 0,
         };
         let facts = &mut survey.facts;
-        facts.strangers.clone_from(&components.membership.strays);
-        facts.strangers.extend(enrolling(components));
-        facts.strangers.extend(met(components).into_values());
+        facts.strangers.clone_from(&self.cluster.membership.strays);
+        facts.strangers.extend(enrolling(&self.cluster));
+        facts.strangers.extend(met(&self.cluster).into_values());
         facts.strangers.remove(&cluster);
         for Contact { addr, offer } in contacts {
             let Some(theirs) = offer.cluster else {
@@ -158,7 +158,7 @@ impl Command<'_> {
                 }
                 continue;
             }
-            let asked = call::survivor().send(components.router.pool(), addr, ANSWER_TIMEOUT);
+            let asked = call::survivor().send(self.cluster.router.pool(), addr, ANSWER_TIMEOUT);
             match asked.await {
                 // A server may answer at two addresses.
                 Ok(found)
@@ -178,29 +178,30 @@ impl Command<'_> {
     }
 }
 
-impl Components {
-    /// Asks the other servers that raft or gossip list, and those of the clusters that gossip has met.
-    pub(super) async fn contacts(&self, raft: &Raft) -> Vec<Contact> {
-        let (status, members) = (raft.status(), self.gossip.servers());
-        let in_raft = status.peers.iter().map(|server| server.peer.rpc_addr);
-        let mut addresses: BTreeSet<_> = in_raft.collect();
-        let in_gossip = members.iter().filter_map(|member| member.info.server());
-        addresses.extend(in_gossip.map(|role| role.rpc_addr));
-        let lineages = met(self).into_keys().map(|addr| self.gossip.lineage(addr));
-        let lineages = join_all(lineages.collect::<Vec<_>>()).await;
-        for (_, servers) in lineages.into_iter().flatten() {
-            addresses.extend(servers.into_iter().map(|(_, _, rpc_addr)| rpc_addr));
-        }
-        let own = self.gossip.own().server().map(|role| role.rpc_addr);
-        addresses.retain(|addr| Some(*addr) != own);
-        let pool = &self.router.pool().without_cluster();
-        let asked = addresses.into_iter().map(|addr| async move {
-            let offer = call::predecessors().send(pool, addr, TIMEOUT).await.ok()?;
-            Some(Contact { addr, offer })
-        });
-        let answers = join_all(asked.collect::<Vec<_>>()).await;
-        answers.into_iter().flatten().collect()
+/// Asks the other servers that raft or gossip list, and those of the clusters that gossip has met.
+pub(super) async fn contacts(cluster: &Cluster, raft: &Raft) -> Vec<Contact> {
+    let status = raft.status();
+    let members = cluster.gossip.servers();
+    let in_raft = status.peers.iter().map(|server| server.peer.rpc_addr);
+    let mut addresses: BTreeSet<_> = in_raft.collect();
+    let in_gossip = members.iter().filter_map(|member| member.info.server());
+    addresses.extend(in_gossip.map(|role| role.rpc_addr));
+    let lineages = met(cluster)
+        .into_keys()
+        .map(|addr| cluster.gossip.lineage(addr));
+    let lineages = join_all(lineages.collect::<Vec<_>>()).await;
+    for (_, servers) in lineages.into_iter().flatten() {
+        addresses.extend(servers.into_iter().map(|(_, _, rpc_addr)| rpc_addr));
     }
+    let own = cluster.gossip.own().server().map(|role| role.rpc_addr);
+    addresses.retain(|addr| Some(*addr) != own);
+    let pool = &cluster.router.pool().without_cluster();
+    let asked = addresses.into_iter().map(|addr| async move {
+        let offer = call::predecessors().send(pool, addr, TIMEOUT).await.ok()?;
+        Some(Contact { addr, offer })
+    });
+    let answers = join_all(asked.collect::<Vec<_>>()).await;
+    answers.into_iter().flatten().collect()
 }
 
 /// A cluster with a leader that has replaced `own`.
@@ -212,8 +213,8 @@ pub(super) fn successor(own: ClusterId, contacts: &[Contact]) -> Option<ClusterI
 }
 
 /// The agents of other clusters that gossip has met lately, by their addresses.
-pub(super) fn met(components: &Components) -> BTreeMap<SocketAddr, ClusterId> {
-    let seen = components.gossip.conflicts().borrow().clone();
+pub(super) fn met(cluster: &Cluster) -> BTreeMap<SocketAddr, ClusterId> {
+    let seen = cluster.gossip.conflicts().borrow().clone();
     let fresh = seen.iter().filter(|seen| {
         seen.conflict.kind == ConflictKind::Cluster && seen.last_seen.elapsed() < FRESH
     });
@@ -224,7 +225,7 @@ pub(super) fn met(components: &Components) -> BTreeMap<SocketAddr, ClusterId> {
 }
 
 /// The cluster of a client that has lately been refused an enrolment for it.
-fn enrolling(components: &Components) -> Option<ClusterId> {
-    let local = &components.server.as_ref()?.local;
+fn enrolling(cluster: &Cluster) -> Option<ClusterId> {
+    let local = cluster.local()?;
     local.issuer().other_cluster(FRESH)
 }

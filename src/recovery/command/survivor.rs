@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use quorate_api::NodeError;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::recovery::{Continuation, Survivor};
 use quorate_base::datadir::DataDirError;
@@ -10,32 +11,32 @@ use quorate_base::log::warn;
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::duration::millis;
 use quorate_base::types::{ClusterId, RaftId, Warning, WarningCode};
-use quorate_http::NodeError;
+use quorate_cluster::End;
+use quorate_cluster::membership::cluster_id::store_predecessors;
+use quorate_formation::server::identity::HandedOver;
 use quorate_raft::Raft;
 use quorate_server::protocol::{SurvivorStep, call, cluster_version};
-use quorate_server::serve::backups::upload::position;
 use quorate_state::{Command, RestoreStep};
 
-use super::super::TIMEOUT;
-use super::super::role::last_state;
-use super::survey::{Contact, met, successor};
+use super::survey::{Contact, contacts, met, successor};
 use super::{failed, invalid};
-use crate::components::Components;
-use crate::error::End;
-use crate::membership::cluster_id::store_predecessors;
-use crate::server::bootstrap::BootstrapDriver;
-use crate::server::identity::HandedOver;
-use crate::server::recover::{CONTINUATION, Intent};
+use crate::backups::upload::position;
+use crate::disk::{CONTINUATION, Intent};
+use crate::restore::role::last_state;
+use crate::server::ServerRecovery;
+use crate::succession::TIMEOUT;
 
-impl Components {
-    /// `None` unless this is a server with a cluster.
+impl ServerRecovery {
+    /// `None` unless this server has a cluster.
     pub(crate) async fn describe_data(&self) -> Option<Survivor> {
-        let (raft, cluster) = self.raft().zip(self.membership.cluster())?;
+        let raft = &self.raft;
+        let cluster = self.cluster.membership.cluster()?;
         let state = match raft.status().leader {
             Some(_) => raft.shared_state(),
-            None => Arc::new(last_state(self, raft).await),
+            None => Arc::new(last_state(&self.dir, raft).await),
         };
-        let (is_held, continued) = (self.bootstrap()?.is_held(), self.continuation().await);
+        let is_held = self.bootstrap.is_held();
+        let continued = self.continuation().await;
         let status = raft.status();
         let voters = status.voters();
         Some(Survivor {
@@ -57,7 +58,7 @@ impl Components {
     async fn continuation(&self) -> Option<Continuation> {
         let stored = self.dir.work(|dir| dir.load::<Continuation>(CONTINUATION));
         let continued = stored.await.ok()??;
-        (self.membership.cluster() == Some(continued.to)).then_some(continued)
+        (self.cluster.membership.cluster() == Some(continued.to)).then_some(continued)
     }
 
     /// Warns of a recent recovery from this server's disk.
@@ -73,7 +74,7 @@ impl Components {
                 ),
                 "Repeat the revocations of tokens and nodes that were made shortly before the outage.",
             );
-            self.why.warnings.note(code, warning);
+            self.warnings.note(code, warning);
         }
     }
 
@@ -83,29 +84,28 @@ impl Components {
         to: RaftId,
         step: SurvivorStep,
     ) -> Result<(), NodeError> {
-        let server = self.server.as_ref();
-        let server = server.filter(|server| server.raft.status().id == to);
-        let Some((server, cluster)) = server.zip(self.membership.cluster()) else {
+        let raft = &self.raft;
+        let (Some(cluster), true) = (self.cluster.membership.cluster(), raft.status().id == to)
+        else {
             return invalid("another server has taken this one's place");
         };
-        let raft = &server.raft;
         // The lock keeps a second command from releasing a server that is about to continue.
-        let mut ledger_store = server.bootstrap.lock_ledger().await;
+        let mut ledger_store = self.bootstrap.lock_ledger().await;
         if self.dir.work(Intent::load).await.map_err(failed)?.is_some() {
             return invalid("this server is already continuing its cluster");
         }
         match step {
             SurvivorStep::Hold => {
                 ledger_store.set_held(true).await.map_err(failed)?;
-                self.warn(WarningCode::RestoreWaiting, Some(held()));
+                self.warnings.set(WarningCode::RestoreWaiting, Some(held()));
             }
             SurvivorStep::Release => {
                 ledger_store.set_held(false).await.map_err(failed)?;
-                self.warn(WarningCode::RestoreWaiting, None);
+                self.warnings.set(WarningCode::RestoreWaiting, None);
             }
             SurvivorStep::Continue(later) => {
                 let status = raft.status();
-                let may_continue = self.dir.path().is_some() && server.bootstrap.is_held();
+                let may_continue = self.dir.path().is_some() && self.bootstrap.is_held();
                 let Some(own) = status.peer(to).filter(|_| may_continue) else {
                     return invalid("this server is not held, or has no data directory");
                 };
@@ -114,7 +114,7 @@ impl Components {
                 if let Some(later) = later {
                     intent.to = later.successor(rand::random());
                 }
-                if let Some(stores) = &server.stores {
+                if let Some(stores) = &self.stores {
                     intent.to = stores.keys().sign_id(intent.to);
                 }
                 // In this order, the old cluster can never count as having replaced the later one.
@@ -124,14 +124,14 @@ impl Components {
                 });
                 stored.await.map_err(failed)?;
                 warn!(target: "agent", cluster_id = %cluster, "restarting to continue the cluster from this server's data");
-                let _already_ending = self.end.try_send(End::Restart);
+                self.cluster.tasks.end_agent(End::Restart);
             }
-            SurvivorStep::GiveUp => self.give_up_data(cluster, raft).await.map_err(failed)?,
+            SurvivorStep::GiveUp => self.give_up_data(cluster).await.map_err(failed)?,
             SurvivorStep::SkipIndexes(clusters) => {
                 drop(ledger_store);
                 let step = RestoreStep::Skip(clusters);
                 let command = Command::Restore { id: 0, step };
-                cluster_version::check(&command, raft, &self.gossip)?;
+                cluster_version::check(&command, raft, &self.cluster.gossip)?;
                 raft.write(command).await.map_err(failed)?;
             }
         }
@@ -140,23 +140,25 @@ impl Components {
 
     /// Lets a survivor join the cluster that has continued from another, if the operator has compared
     /// the two, or if it has no write to lose.
-    pub(in crate::restore) async fn follow_successor(
-        &self,
-        raft: &Raft,
-    ) -> Result<(), DataDirError> {
-        let is_held = self.bootstrap().is_some_and(BootstrapDriver::is_held);
-        let may_follow = is_held || raft.status().leader.is_none() && !met(self).is_empty();
-        let Some(cluster) = self.membership.cluster().filter(|_| may_follow) else {
+    pub(crate) async fn follow_successor(&self) -> Result<(), DataDirError> {
+        let raft = &self.raft;
+        let is_held = self.bootstrap.is_held();
+        let may_follow =
+            is_held || raft.status().leader.is_none() && !met(&self.cluster).is_empty();
+        if !may_follow {
+            return Ok(());
+        }
+        let Some(cluster) = self.cluster.membership.cluster() else {
             return Ok(());
         };
         if is_held {
-            self.warn(WarningCode::RestoreWaiting, Some(held()));
+            self.warnings.set(WarningCode::RestoreWaiting, Some(held()));
         }
-        let contacts = self.contacts(raft).await;
+        let contacts = contacts(&self.cluster, raft).await;
         if let Some(next) = successor(cluster, &contacts)
             && (is_held || self.is_covered(raft, cluster, next, &contacts).await)
         {
-            self.give_up_data(cluster, raft).await?;
+            self.give_up_data(cluster).await?;
         }
         Ok(())
     }
@@ -174,7 +176,7 @@ impl Components {
                 .iter()
                 .filter(move |server| server.offer.cluster == Some(cluster))
         };
-        let pool = self.router.pool().without_cluster();
+        let pool = self.cluster.router.pool().without_cluster();
         let asked = of(next).map(|server| call::survivor().send(&pool, server.addr, TIMEOUT));
         let answers = join_all(asked.collect::<Vec<_>>()).await;
         let mut continued = answers
@@ -187,16 +189,12 @@ impl Components {
     }
 
     /// Restarts as a new server. The start keeps the raft data in a folder.
-    pub(in crate::restore) async fn give_up_data(
-        &self,
-        cluster: ClusterId,
-        raft: &Raft,
-    ) -> Result<(), DataDirError> {
-        let raft_id = raft.status().id;
+    pub(crate) async fn give_up_data(&self, cluster: ClusterId) -> Result<(), DataDirError> {
+        let raft_id = self.raft.status().id;
         let handed_over = HandedOver { cluster, raft_id };
         self.dir.work(move |dir| handed_over.store(dir)).await?;
         warn!(target: "agent", cluster_id = %cluster, "setting this server's data aside; restarting to join the successor");
-        let _already_ending = self.end.try_send(End::Restart);
+        self.cluster.tasks.end_agent(End::Restart);
         Ok(())
     }
 }

@@ -6,8 +6,8 @@ use quorate_backup::recovery::{Data, Member, Obstacle, Plan, Succession};
 use quorate_base::datadir::Reset;
 use quorate_base::types::short_list;
 
-use super::super::observe::OBJECTION_TIME;
 use super::survey::Survey;
+use crate::restore::observe::OBJECTION_TIME;
 
 pub(super) fn report(
     survey: &Survey,

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::types::ClusterId;
+use quorate_cluster::membership::cluster_id;
 
 use super::backup::{RAFT, list, rename, sync};
-use crate::membership::cluster_id;
 
 /// Name of the record of the folder that the next start takes back.
 const RECORD: &str = "take-back";

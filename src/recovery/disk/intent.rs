@@ -9,13 +9,14 @@ use quorate_base::datadir::owner::Owner;
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::Location;
 use quorate_base::types::{ClusterId, RaftId};
+use quorate_cluster::membership::cluster_id;
+use quorate_formation::bootstrap;
+use quorate_formation::server::removed;
 use quorate_raft::Peer;
 use quorate_raft::offline::{self, EntryId, StoredPeer, Upto};
 use serde::{Deserialize, Serialize};
 
 use super::{CONTINUATION, RecoverError, SUCCESSION, backup, peers_json};
-use crate::membership::cluster_id;
-use crate::server::{bootstrap, removed};
 
 /// Name of the record, which exists only while the recovery is unfinished.
 pub(super) const RECORD: &str = "recovery";

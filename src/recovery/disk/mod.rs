@@ -4,12 +4,13 @@
 //! just store an [`Intent`]. The server's next start carries it out, before raft is opened.
 
 mod backup;
-pub(crate) mod former;
+mod error;
+pub mod former;
 mod intent;
 mod peers_json;
 mod stopped;
 
-pub use crate::error::recover::RecoverError;
+pub use error::RecoverError;
 pub use intent::Intent;
 pub use stopped::{Stopped, apply, describe, plan};
 
@@ -27,7 +28,7 @@ pub(crate) const CONTINUATION: &str = "continuation";
 ///
 /// # Errors
 /// See [`RecoverError`]; the agent must not start then.
-pub(crate) fn before_ids(dir: &DataDir) -> Result<(), RecoverError> {
+pub fn before_ids(dir: &DataDir) -> Result<(), RecoverError> {
     let Some(path) = dir.path() else {
         return Ok(());
     };
@@ -39,7 +40,7 @@ pub(crate) fn before_ids(dir: &DataDir) -> Result<(), RecoverError> {
 ///
 /// # Errors
 /// See [`RecoverError`]; the agent must not start then.
-pub(crate) fn at_start(dir: &DataDir, now_ms: u64) -> Result<(), RecoverError> {
+pub fn at_start(dir: &DataDir, now_ms: u64) -> Result<(), RecoverError> {
     let Some(path) = dir.path() else {
         return Ok(());
     };

@@ -9,11 +9,11 @@ use quorate_autojoin::bootstrap::Ledger;
 use quorate_base::datadir::{DataDir, failed};
 use quorate_base::host::Location;
 use quorate_base::types::{ClusterId, RaftId};
+use quorate_formation::bootstrap;
 use quorate_raft::offline::{self, Stored, StoredPeer};
 
 use super::RecoverError;
 use super::intent::{Intent, RECORD};
-use crate::server::bootstrap;
 
 /// What a stopped server has on disk.
 #[derive(Debug)]

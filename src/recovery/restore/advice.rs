@@ -10,7 +10,7 @@ use quorate_base::types::{ClusterId, Warning, short_list};
 
 use super::observe::OBJECTION_TIME;
 
-pub(super) const NEEDS_OPERATOR: &str = "new servers would wait for an operator";
+pub(crate) const NEEDS_OPERATOR: &str = "new servers would wait for an operator";
 const RECOVER: &str = "`quorate operator raft recover`";
 const OTHER_KEY: &str = "If this is another cluster, or should start without that data, give the servers \
     another backup.url. To restore, give them that cluster's current secret file, or its backup.key.";
@@ -18,7 +18,7 @@ const NO_CONDITIONS: &str =
     "does not support conditional writes (If-None-Match, or hard links in a folder)";
 
 /// Words what one round has observed.
-pub(super) struct Advice<'a> {
+pub(crate) struct Advice<'a> {
     observed: &'a Observed,
     place: &'a Location,
     /// An empty store counts as this server's own.
@@ -261,7 +261,7 @@ impl<'a> Advice<'a> {
 }
 
 /// The warning of a server that does not serve, and has no answer from its store.
-pub(super) fn held(cluster: ClusterId, is_fenced: bool, why: &dyn Display) -> Warning {
+pub(crate) fn held(cluster: ClusterId, is_fenced: bool, why: &dyn Display) -> Warning {
     let line = if is_fenced {
         format!("cluster {cluster} was replaced, and it is unknown whether it may serve again")
     } else {
@@ -277,7 +277,7 @@ pub(super) fn held(cluster: ClusterId, is_fenced: bool, why: &dyn Display) -> Wa
     )
 }
 
-pub(super) fn survivor_waits(why: &dyn Display) -> Warning {
+pub(crate) fn survivor_waits(why: &dyn Display) -> Warning {
     Warning::new(
         format!("the other servers cannot go on by themselves: {why}"),
         "If the missing servers can come back, start or reconnect them. Otherwise remove that obstacle, \
@@ -286,7 +286,7 @@ pub(super) fn survivor_waits(why: &dyn Display) -> Warning {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
-pub(super) fn unreadable(error: BucketError) -> Warning {
+pub(crate) fn unreadable(error: BucketError) -> Warning {
     let advice = if matches!(error, BucketError::Damaged(_)) {
         "Put back an earlier version of that record. If there is none, delete it, but only once \
          you are sure that no other cluster of this datacenter runs or can come back."
@@ -299,7 +299,7 @@ pub(super) fn unreadable(error: BucketError) -> Warning {
 }
 
 /// The warning for a backup that cannot be read.
-pub(super) fn unusable(error: &BucketError) -> Warning {
+pub(crate) fn unusable(error: &BucketError) -> Warning {
     let older = "To restore an older backup, choose one with `quorate snapshot list`, and run `quorate \
         operator raft recover -from=URL` here.";
     let advice = match error {

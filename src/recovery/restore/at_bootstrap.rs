@@ -12,6 +12,12 @@ use quorate_backup::{Manifest, Name, Restored};
 use quorate_base::host::{chunked, lock, run_blocking};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
+use quorate_cluster::machine::OwnMachine;
+use quorate_cluster::membership::{conflicts, gossip_keys};
+use quorate_config::Config;
+use quorate_directory::Directory;
+use quorate_formation::bootstrap::Gate;
+use quorate_formation::server::identity::HandedOver;
 use quorate_http::archive;
 use quorate_raft::{Raft, Status};
 use quorate_server::serve::backups::Stores;
@@ -28,12 +34,7 @@ use super::observe::Observer;
 use super::partners::{found_by_others, missed_backup};
 use super::role::Roles;
 use super::uninitialised::UninitialisedServer;
-use crate::components::Components;
-use crate::membership::conflicts;
-use crate::membership::evidence::Evidence;
-use crate::membership::gossip_keys;
-use crate::server::bootstrap::Gate;
-use crate::server::identity::HandedOver;
+use crate::server::ServerRecovery;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -43,30 +44,33 @@ const ERROR_TTL: Duration = Duration::from_mins(1);
 /// As in a restore through the API.
 const CHUNK_BYTES: usize = 512 << 10;
 
-/// Runs until the agent stops.
+/// What only the restore needs, and not the operator's command.
+pub(crate) struct RestoreInputs {
+    /// Asks the cloud whether the old servers are gone.
+    pub(crate) directory: Directory,
+    pub(crate) machine: Arc<OwnMachine>,
+    /// The manifest records the current join addresses.
+    pub(crate) settings: watch::Receiver<Arc<Config>>,
+}
+
+/// Runs until the agent stops. Returns at once if the server has no store.
 pub(crate) async fn run(
-    components: Arc<Components>,
+    recovery: Arc<ServerRecovery>,
+    inputs: RestoreInputs,
     gate: watch::Sender<Gate>,
-    evidence: watch::Receiver<Evidence>,
+    on_restored: Box<dyn FnOnce() + Send>,
 ) {
-    let Some((raft, stores)) = components.raft_and_stores() else {
-        return components.backups.set_successor(false);
+    let Some(stores) = &recovery.stores else {
+        return;
     };
-    let observer = |roles| {
-        Observer::new(
-            &components,
-            stores,
-            raft.status().id,
-            roles,
-            evidence.clone(),
-        )
-    };
+    let raft = &recovery.raft;
+    let observer = |roles| Observer::new(&recovery, &inputs, stores, roles);
     let blank = async {
-        let _names_a_former_raft_id = components.dir.work(HandedOver::remove).await;
-        conflicts::sources_tried(evidence.clone()).await;
+        let _names_a_former_raft_id = recovery.dir.work(HandedOver::remove).await;
+        conflicts::sources_tried(recovery.cluster.evidence.clone()).await;
         UninitialisedServer::new(observer(None)).run(&gate).await;
     };
-    let mut cluster = components.membership.watch();
+    let mut cluster = recovery.cluster.membership.watch();
     let cluster = tokio::select! {
         biased;
         Ok(cluster) = cluster.wait_for(Option::is_some) => *cluster,
@@ -74,43 +78,44 @@ pub(crate) async fn run(
     };
     let Some(cluster) = cluster else { return };
     let restore = async {
-        if !components.backups.is_successor() {
+        if !recovery.backups.state().is_successor {
             return;
         }
-        if holds_clients(&components).await {
+        if holds_clients(&recovery).await {
             let successor = Successor {
-                components: &components,
+                recovery: &recovery,
                 stores,
                 raft,
                 cluster,
             };
             successor.run().await;
         }
-        components.backups.set_successor(false);
-        hold::show(&components, cluster);
-        components.services.look_again();
+        recovery.backups.update(|state| state.is_successor = false);
+        hold::show(&recovery, cluster);
+        on_restored();
     };
     let watch = async {
-        hold::await_machine(&components, cluster).await;
-        let roles = Roles::new(&components, raft, cluster);
+        hold::await_machine(&recovery, cluster).await;
+        let roles = Roles::new(&recovery, raft, cluster);
         Watcher::new(observer(Some(roles)), raft, cluster)
             .run()
             .await;
     };
     tokio::join!(
         Box::pin(restore),
-        Box::pin(hold::run(&components, raft, cluster)),
+        Box::pin(hold::run(&recovery, raft, cluster)),
         Box::pin(watch),
-        Box::pin(forecast(&components, stores, raft, &evidence))
+        Box::pin(forecast(&recovery, &inputs, stores))
     );
 }
 
 /// Whether the cluster that this server has just entered holds the clients of another. A server that
 /// joins during the restore learns that only from a member.
-async fn holds_clients(components: &Components) -> bool {
-    let is_held = || components.membership.predecessors().held().is_some();
-    while !is_held() && !components.raft_view.borrow().is_leader {
-        if components
+async fn holds_clients(recovery: &ServerRecovery) -> bool {
+    let is_held = || recovery.cluster.membership.predecessors().held().is_some();
+    while !is_held() && !recovery.cluster.raft_view.borrow().is_leader {
+        if recovery
+            .successions
             .ask_own_servers()
             .await
             .is_ok_and(|answered| answered)
@@ -146,7 +151,7 @@ pub(super) async fn load_backup<T: Send + 'static>(
 
 /// A server of a cluster whose clients are held.
 struct Successor<'a> {
-    components: &'a Components,
+    recovery: &'a ServerRecovery,
     stores: &'a Stores,
     raft: &'a Raft,
     cluster: ClusterId,
@@ -154,12 +159,13 @@ struct Successor<'a> {
 
 impl Successor<'_> {
     async fn run(&self) {
-        let (warnings, mut is_claimed) = (&self.components.why.warnings, false);
+        let warnings = &self.recovery.warnings;
+        let mut is_claimed = false;
         // When the last step has failed, and when the present series of failures began.
         let (mut failed_at, mut sound_at) = (None::<Instant>, Instant::now());
         loop {
             // The hold has its own warning.
-            while self.components.backups.may_be_replaced() {
+            while self.recovery.backups.may_be_replaced() {
                 sleep(POLL_INTERVAL).await;
             }
             match self.step(&mut is_claimed).await {
@@ -202,17 +208,25 @@ impl Successor<'_> {
     /// Returns whether nothing is left to do.
     async fn step(&self, is_claimed: &mut bool) -> Result<bool, BucketError> {
         // A follower that cannot reach the store learns from the others that the restore is done.
-        let is_held = self.components.membership.predecessors().held().is_some();
-        if !is_held && !self.components.backups.awaits_restore(self.raft) {
+        let is_held = self
+            .recovery
+            .cluster
+            .membership
+            .predecessors()
+            .held()
+            .is_some();
+        if !is_held && !self.recovery.backups.awaits_restore(self.raft) {
             return Ok(true);
         }
         if !*is_claimed {
             let Some(manifest) = self.stores.first().await?.manifest().await? else {
                 // A folder that is not mounted looks like an empty store.
-                let has_seen_backup = lock(&self.components.backups.finding).knows_of_backup();
-                if has_seen_backup || found_by_others(self.components).await.is_some() {
+                let has_seen_backup = lock(&self.recovery.backups.finding).knows_of_backup();
+                if has_seen_backup || found_by_others(&self.recovery.cluster).await.is_some() {
                     return Err(BucketError::store(
-                        missed_backup(self.components).await.line,
+                        missed_backup(&self.recovery.cluster, &self.recovery.backups)
+                            .await
+                            .line,
                     ));
                 }
                 return Ok(true);
@@ -220,21 +234,22 @@ impl Successor<'_> {
             // Without a claim, an operator holds the clients in order to restore by hand.
             *is_claimed = manifest.backup.is_some() && manifest.clusters().contains(&self.cluster);
             if *is_claimed {
-                *lock(&self.components.backups.finding) = BackupAvailability::Backup;
+                *lock(&self.recovery.backups.finding) = BackupAvailability::Backup;
             }
             return Ok(!*is_claimed);
         }
-        if !self.components.backups.awaits_restore(self.raft) {
-            let held = self.components.membership.predecessors().clusters();
+        if !self.recovery.backups.awaits_restore(self.raft) {
+            let held = self.recovery.cluster.membership.predecessors().clusters();
             let released = self
-                .components
+                .recovery
+                .successions
                 .record(Predecessors::of_all(held, true))
                 .await;
             return released
                 .map(|()| true)
                 .map_err(|error| BucketError::store(chain(&error)));
         }
-        if self.components.raft_view.borrow().is_leader {
+        if self.recovery.cluster.raft_view.borrow().is_leader {
             self.restore().await?;
         }
         Ok(false)
@@ -250,7 +265,7 @@ impl Successor<'_> {
             || BucketError::store(format!("{} has lost this cluster's claim", bucket.location));
         let manifest = manifest.ok_or_else(missing)?;
         if !manifest.is_led_by(self.cluster) {
-            let mut destinations = self.components.backups.report().destinations.into_iter();
+            let mut destinations = self.recovery.backups.report().destinations.into_iter();
             let error = destinations.next().and_then(|first| first.error);
             return error.map_or(Ok(()), |error| Err(BucketError::store(error)));
         }
@@ -269,7 +284,7 @@ impl Successor<'_> {
         let (header, ..) = bucket.header(&name.to_string()).await?;
         let restored = Restored {
             backup_taken_ms: header.taken_ms,
-            at_ms: self.components.clock.now_ms(),
+            at_ms: self.recovery.clock.now_ms(),
             sessions_without_ttl: short_list(sessions.iter().map(|entry| entry.session.id)),
         };
         self.record_loss(&bucket, name.cluster, (!is_complete).then_some(&restored))
@@ -294,7 +309,7 @@ impl Successor<'_> {
     /// Whether this server has ignored or let in the clients of a cluster that the store does not know,
     /// and which may have had later writes than the `restored` one.
     fn has_met_stranger(&self, manifest: &Manifest, restored: ClusterId) -> bool {
-        let membership = &self.components.membership;
+        let membership = &self.recovery.cluster.membership;
         let mut met = membership.predecessors().clusters();
         met.extend(&membership.strays);
         met.into_iter()
@@ -321,8 +336,8 @@ impl Successor<'_> {
     /// Only with a secret file. With `encrypt`, the operator's setting decides.
     async fn restore_gossip_key(&self, header: &Header) {
         if let Some(key) = self.stores.keys().gossip_key(header)
-            && self.components.config.secret.content.is_some()
-            && let Err(error) = gossip_keys::restore(&self.components.gossip, key).await
+            && self.recovery.config.secret.content.is_some()
+            && let Err(error) = gossip_keys::restore(&self.recovery.cluster.gossip, key).await
         {
             warn!(target: "agent.backup", error, "cannot restore the gossip key; check `quorate keyring -list`");
         }
@@ -336,9 +351,8 @@ impl Successor<'_> {
         };
         // Another leader may have restored during the download. From here on, only one upload can end.
         write(RestoreStep::Begin).await?;
-        let local = self.components.router.local();
-        let Some(local) = local.filter(|_| self.components.backups.awaits_restore(self.raft))
-        else {
+        let local = self.recovery.cluster.router.local();
+        let Some(local) = local.filter(|_| self.recovery.backups.awaits_restore(self.raft)) else {
             return write(RestoreStep::Abort).await;
         };
         // A restore keeps the cluster's own limits and join tokens, so this cluster gets them first.

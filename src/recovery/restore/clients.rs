@@ -25,7 +25,7 @@ impl Observer<'_> {
         if proven.is_empty() {
             return proven;
         }
-        let members = self.components.gossip.members();
+        let members = self.recovery.cluster.gossip.members();
         // If the backup cannot be read, every client counts, so the servers wait.
         let revoked = self.revoked(bucket, manifest).await.unwrap_or_default();
         proven.retain(|cluster| {

@@ -10,12 +10,16 @@ use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, WarningCode, chain};
+use quorate_cluster::startup::Startup;
+use quorate_config::Config;
 use quorate_raft::Raft;
 use quorate_server::protocol::call;
+use quorate_server::serve::backups::{BackupStatus, RestoreState};
 use tokio::time::{sleep, timeout};
 
-use super::{TIMEOUT, advice};
-use crate::components::Components;
+use super::advice;
+use crate::server::ServerRecovery;
+use crate::succession::TIMEOUT;
 
 /// The record of the machine on which this data directory has last served.
 const RECORD: &str = "machine";
@@ -26,22 +30,39 @@ const PAUSE: Duration = Duration::from_millis(500);
 const MACHINE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Does blocking I/O.
-pub(crate) fn last_machine(dir: &DataDir) -> Result<Option<Machine>, DataDirError> {
+fn last_machine(dir: &DataDir) -> Result<Option<Machine>, DataDirError> {
     dir.load(RECORD)
 }
 
-/// Does blocking I/O.
-pub(crate) fn fenced_cluster(dir: &DataDir) -> Result<Option<ClusterId>, DataDirError> {
-    dir.load(FENCE)
+/// Loads what a starting server's data directory says about restores and replacements of its cluster.
+pub async fn load_state(
+    config: &Config,
+    startup: &Startup,
+    backups: &BackupStatus,
+) -> Result<(), DataDirError> {
+    let cluster = startup.membership.cluster();
+    let mut loaded = RestoreState::default();
+    if config.backup.has_store() {
+        // A blank server may be about to join a successor that has not restored its backup yet.
+        loaded.is_successor =
+            cluster.is_none() || startup.membership.predecessors().held().is_some();
+    }
+    if config.backup.obeys_store() && cluster.is_some() {
+        let has_served = startup.dir.work(last_machine).await?.is_some();
+        loaded.has_moved = has_served && config.cloud.enabled;
+        loaded.is_fenced = startup.dir.work(|dir| dir.load(FENCE)).await? == cluster;
+    }
+    backups.update(|state| *state = loaded);
+    Ok(())
 }
 
-pub(super) async fn set_fenced(components: &Components, cluster: ClusterId, is_fenced: bool) {
-    components.backups.set_fenced(is_fenced);
+pub(super) async fn set_fenced(recovery: &ServerRecovery, cluster: ClusterId, is_fenced: bool) {
+    recovery.backups.update(|state| state.is_fenced = is_fenced);
     if is_fenced {
         warn!(target: "agent.backup", cluster_id = %cluster, "the store records that this cluster was given up; no longer serving");
     }
-    show(components, cluster);
-    let stored = components.dir.work(move |dir| {
+    show(recovery, cluster);
+    let stored = recovery.dir.work(move |dir| {
         if is_fenced {
             dir.store(FENCE, &cluster)
         } else {
@@ -54,47 +75,47 @@ pub(super) async fn set_fenced(components: &Components, cluster: ClusterId, is_f
 }
 
 /// Raises or clears the warning of a hold, until the store has named a cause.
-pub(super) fn show(components: &Components, cluster: ClusterId) {
+pub(super) fn show(recovery: &ServerRecovery, cluster: ClusterId) {
     let why = "asking the other servers and the store";
-    let warning = advice::held(cluster, components.backups.is_fenced(), &why);
-    let warning = components.backups.may_be_replaced().then_some(warning);
-    components.warn(WarningCode::RestoreWaiting, warning);
+    let warning = advice::held(cluster, recovery.backups.state().is_fenced, &why);
+    let warning = recovery.backups.may_be_replaced().then_some(warning);
+    recovery.warnings.set(WarningCode::RestoreWaiting, warning);
 }
 
 /// Gives the cloud a moment to name this machine, so that an ordinary restart does not look like a move.
-pub(super) async fn await_machine(components: &Components, cluster: ClusterId) {
+pub(super) async fn await_machine(recovery: &ServerRecovery, cluster: ClusterId) {
     let stayed = async {
-        while components.backups.has_moved() && !components.backups.is_fenced() {
+        while recovery.backups.state().has_moved && !recovery.backups.state().is_fenced {
             sleep(PAUSE / 10).await;
         }
     };
     drop(timeout(PAUSE, stayed).await);
-    if components.backups.may_be_replaced() {
-        show(components, cluster);
+    if recovery.backups.may_be_replaced() {
+        show(recovery, cluster);
     }
-    if components.backups.has_moved() {
-        drop(timeout(MACHINE_TIMEOUT, own_machine(components)).await);
+    if recovery.backups.state().has_moved {
+        drop(timeout(MACHINE_TIMEOUT, own_machine(&recovery.backups)).await);
     }
 }
 
 /// Ends the hold of a disk that has not moved, or whose cluster serves, and then records its machine.
-pub(super) async fn run(components: &Components, raft: &Raft, cluster: ClusterId) {
-    if !components.config.cloud.enabled || !components.backups.obeys_store {
+pub(super) async fn run(recovery: &ServerRecovery, raft: &Raft, cluster: ClusterId) {
+    if !recovery.config.cloud.enabled || !recovery.backups.obeys_store {
         return;
     }
-    let last = components.dir.work(last_machine).await.ok().flatten();
-    if components.backups.has_moved() {
-        let has_stayed = async { Some(own_machine(components).await) == last };
+    let last = recovery.dir.work(last_machine).await.ok().flatten();
+    if recovery.backups.state().has_moved {
+        let has_stayed = async { Some(own_machine(&recovery.backups).await) == last };
         tokio::select! {
             true = has_stayed => {}
-            () = until_member_serves(components, raft, cluster) => {}
+            () = until_member_serves(recovery, raft, cluster) => {}
         }
-        components.backups.set_moved(false);
-        show(components, cluster);
+        recovery.backups.update(|state| state.has_moved = false);
+        show(recovery, cluster);
     }
-    let machine = own_machine(components).await;
+    let machine = own_machine(&recovery.backups).await;
     if last.as_ref() != Some(&machine)
-        && let Err(error) = components
+        && let Err(error) = recovery
             .dir
             .work(move |dir| dir.store(RECORD, &machine))
             .await
@@ -103,9 +124,9 @@ pub(super) async fn run(components: &Components, raft: &Raft, cluster: ClusterId
     }
 }
 
-async fn own_machine(components: &Components) -> Machine {
+async fn own_machine(backups: &BackupStatus) -> Machine {
     loop {
-        if let Some(machine) = lock(&components.backups.machine).clone() {
+        if let Some(machine) = lock(&backups.machine).clone() {
             return machine;
         }
         sleep(PAUSE / 5).await;
@@ -114,13 +135,12 @@ async fn own_machine(components: &Components) -> Machine {
 
 /// A serving member is enough, so a rolling update needs no store. That member may be this server,
 /// once it has taken the manifest over as the leader.
-async fn until_member_serves(components: &Components, raft: &Raft, cluster: ClusterId) {
-    while components.backups.has_moved() {
+async fn until_member_serves(recovery: &ServerRecovery, raft: &Raft, cluster: ClusterId) {
+    while recovery.backups.state().has_moved {
         sleep(PAUSE).await;
         let status = raft.status();
         for other in status.peers.iter().filter(|entry| entry.id != status.id) {
-            if serves_with_this_server(components, other.peer.rpc_addr, cluster).await == Some(true)
-            {
+            if serves_with_this_server(recovery, other.peer.rpc_addr, cluster).await == Some(true) {
                 return;
             }
         }
@@ -130,11 +150,11 @@ async fn until_member_serves(components: &Components, raft: &Raft, cluster: Clus
 /// Whether the server at `addr` serves, and has this server at its present address. A copy may reach the
 /// original's servers too, but those list the original's address.
 async fn serves_with_this_server(
-    components: &Components,
+    recovery: &ServerRecovery,
     addr: SocketAddr,
     cluster: ClusterId,
 ) -> Option<bool> {
-    let pool = components.router.pool();
+    let pool = recovery.cluster.router.pool();
     let offer = call::predecessors().send(pool, addr, TIMEOUT).await.ok()?;
     let caller = ApiCaller {
         is_server: true,
@@ -142,7 +162,7 @@ async fn serves_with_this_server(
     };
     let asked = call::raft_configuration(true).send_for(&caller, pool, addr, TIMEOUT);
     let listed = asked.await.ok()?.peers;
-    let own = components.gossip.own();
+    let own = recovery.cluster.gossip.own();
     let own = own.server()?;
     let is_listed = listed
         .iter()
@@ -155,6 +175,8 @@ mod tests {
     #[test]
     fn bytes_of_the_records_of_a_survivor_are_pinned() {
         quorate_formats::pin::<super::Machine>("record-machine");
-        quorate_formats::pin::<crate::server::identity::HandedOver>("record-handed-over");
+        quorate_formats::pin::<quorate_formation::server::identity::HandedOver>(
+            "record-handed-over",
+        );
     }
 }

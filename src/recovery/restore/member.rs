@@ -13,7 +13,6 @@ use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, ExponentialBackoff, Warning, WarningCode, chain};
 use quorate_raft::Raft;
 use quorate_raft::view::until;
-use quorate_server::serve::backups::upload::Upload;
 use tokio::time::{Instant, timeout};
 
 use super::advice::{self, Advice};
@@ -21,7 +20,9 @@ use super::hold;
 use super::observe::{Observer, POLL_INTERVAL, READ_INTERVAL};
 use super::partners::peers;
 use super::role::last_state;
-use crate::components::Components;
+use crate::backups::handover::hand_over_for_store;
+use crate::backups::upload::Upload;
+use crate::server::ServerRecovery;
 
 /// The pause after a change in raft. It doubles, because a new server learns its machine within a moment.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -45,7 +46,7 @@ struct FullRead {
 
 /// A member's task for the manifest.
 pub(super) struct Watcher<'a> {
-    components: &'a Components,
+    recovery: &'a ServerRecovery,
     raft: &'a Raft,
     cluster: ClusterId,
     observer: Observer<'a>,
@@ -57,7 +58,7 @@ pub(super) struct Watcher<'a> {
 impl<'a> Watcher<'a> {
     pub(super) const fn new(observer: Observer<'a>, raft: &'a Raft, cluster: ClusterId) -> Self {
         Self {
-            components: observer.components,
+            recovery: observer.recovery,
             raft,
             cluster,
             observer,
@@ -68,14 +69,14 @@ impl<'a> Watcher<'a> {
 
     /// Runs until raft stops.
     pub(super) async fn run(mut self) {
-        let mut view = self.components.raft_view.clone();
+        let mut view = self.recovery.cluster.raft_view.clone();
         let mut backoff = ExponentialBackoff::new(PAUSE_MIN, POLL_INTERVAL);
         loop {
             let before = view.borrow_and_update().clone();
             if !before.is_leader {
                 self.show_as_leader(None, true);
             }
-            if before.leader.is_some() && !self.components.backups.may_be_replaced() {
+            if before.leader.is_some() && !self.recovery.backups.may_be_replaced() {
                 self.show_wait(None);
             }
             let mut changing = view.clone();
@@ -101,33 +102,35 @@ impl<'a> Watcher<'a> {
     }
 
     async fn round(&mut self, is_leader: bool) -> Outcome {
-        let Components { backups, why, .. } = self.components;
+        let ServerRecovery {
+            backups, warnings, ..
+        } = self.recovery;
         // Any server needs one round, in which it removes the note of its last stop.
         let done = if is_leader || backups.obeys_store || self.last_read.is_none() {
             self.try_round().await
         } else {
             Ok(Outcome::Wait)
         };
-        backups.note(
-            &why.warnings,
-            None,
-            done.as_ref().err().filter(|_| is_leader),
-        );
+        backups.note(warnings, None, done.as_ref().err().filter(|_| is_leader));
         if is_leader && backups.has_failed() {
-            Box::pin(self.components.hand_over_for_store(self.raft)).await;
+            Box::pin(hand_over_for_store(
+                &self.recovery.cluster,
+                self.observer.stores,
+            ))
+            .await;
         }
         let error = match done {
             Ok(outcome) => return outcome,
             Err(error) => error,
         };
-        let peers = peers(self.components).await;
+        let peers = peers(&self.recovery.cluster, &self.recovery.backups).await;
         let roles = self.observer.roles.as_mut();
         if roles.is_some_and(|roles| roles.is_survivor(&peers)) {
             self.show_wait(Some(advice::survivor_waits(&error)));
         } else if backups.may_be_replaced() {
             self.show_wait(Some(advice::held(
                 self.cluster,
-                backups.is_fenced(),
+                backups.state().is_fenced,
                 &error,
             )));
         }
@@ -135,17 +138,18 @@ impl<'a> Watcher<'a> {
     }
 
     async fn try_round(&mut self) -> Result<Outcome, BucketError> {
-        let components = self.components;
+        let recovery = self.recovery;
         let (stage, observed, bucket) = self.look().await?;
         let manifest = observed.manifest.as_ref();
-        lock(&components.backups.manifest).clone_from(&observed.manifest);
+        lock(&recovery.backups.manifest).clone_from(&observed.manifest);
         match (stage, manifest) {
             (Stage::Fence(is_fenced), _) => {
-                hold::set_fenced(components, self.cluster, is_fenced).await;
+                hold::set_fenced(recovery, self.cluster, is_fenced).await;
                 self.is_waiting = true;
             }
             (Stage::Succeed(claim), Some(manifest)) => {
-                let recorded = components
+                let recorded = recovery
+                    .successions
                     .record(Predecessors::of(manifest.cluster, true))
                     .await;
                 recorded.map_err(|error| BucketError::store(chain(&error)))?;
@@ -173,7 +177,7 @@ impl<'a> Watcher<'a> {
                 Stage::Idle | Stage::Blocked(Cause::Replaced | Cause::SeveralClusters(_))
             )
         };
-        let verified = self.components.backups.verified();
+        let verified = self.recovery.backups.verified();
         if let Some(last) = self.last_read.take()
             && last.read_at.elapsed() < READ_INTERVAL
             && last.verified == verified
@@ -211,7 +215,7 @@ impl<'a> Watcher<'a> {
         observed: &Observed,
         bucket: &Bucket,
     ) -> Result<(), BucketError> {
-        let backups = &self.components.backups;
+        let backups = &self.recovery.backups;
         let role = observed.member.as_ref().map(|member| member.role);
         let is_leader = matches!(role, Some(Role::Leader(_)));
         let advice = Advice::new(observed, &bucket.location);
@@ -220,7 +224,7 @@ impl<'a> Watcher<'a> {
             _ => None,
         };
         if cause.is_none() && is_leader {
-            backups.set_moved(false);
+            backups.update(|state| state.has_moved = false);
         }
         if cause.is_none() && self.raft.status().leader.is_some() {
             self.observer.end_outage();
@@ -239,24 +243,28 @@ impl<'a> Watcher<'a> {
 
     fn show_wait(&mut self, warning: Option<Warning>) {
         // The warning also keeps a server that does not serve from calling itself ready.
-        if warning.is_none() && self.components.backups.may_be_replaced() {
+        if warning.is_none() && self.recovery.backups.may_be_replaced() {
             return;
         }
         if std::mem::replace(&mut self.is_waiting, warning.is_some()) || self.is_waiting {
-            self.components.warn(WarningCode::RestoreWaiting, warning);
+            self.recovery
+                .warnings
+                .set(WarningCode::RestoreWaiting, warning);
         }
     }
 
     /// Raises the warnings of a leader that serves, or clears them.
     fn show_as_leader(&self, found: Option<(&Advice<'_>, Option<&Cause>)>, is_exclusive: bool) {
-        let Components { backups, why, .. } = self.components;
+        let ServerRecovery {
+            backups, warnings, ..
+        } = self.recovery;
         let found = found.filter(|_| !backups.may_be_replaced());
         let replaced = found.filter(|(_, cause)| *cause == Some(&Cause::Replaced));
-        why.warnings.set(
+        warnings.set(
             WarningCode::ClusterReplaced,
             replaced.map(|(advice, _)| advice.replaced()),
         );
-        why.warnings.set(
+        warnings.set(
             WarningCode::BackupsForked,
             found.and_then(|(advice, _)| advice.fork()),
         );
@@ -266,18 +274,17 @@ impl<'a> Watcher<'a> {
             let in_store = advice.obstacle_to_restore(is_exclusive);
             in_store.or_else(|| lock(&backups.forecast).clone())
         });
-        why.warnings
-            .set(WarningCode::RestoreNeedsOperator, obstacle);
+        warnings.set(WarningCode::RestoreNeedsOperator, obstacle);
     }
 
     async fn upload(&self, bucket: &Bucket, manifest: &Manifest) -> Result<(), BucketError> {
-        let state = last_state(self.components, self.raft).await;
+        let state = last_state(&self.recovery.dir, self.raft).await;
         let keys = self.observer.stores.keys();
         let upload = Upload::new(
             state,
             self.raft,
-            &self.components.gossip,
-            self.components.clock.now_ms(),
+            &self.recovery.cluster.gossip,
+            self.recovery.clock.now_ms(),
             keys,
         )
         .await?;
@@ -310,7 +317,7 @@ impl<'a> Watcher<'a> {
     }
 
     async fn give_up(&self) {
-        match self.components.give_up_data(self.cluster, self.raft).await {
+        match self.recovery.give_up_data(self.cluster).await {
             Ok(()) => std::future::pending().await,
             Err(error) => {
                 warn!(target: "agent.backup", error = %chain(&error), "cannot take the raft data out of use, will retry");

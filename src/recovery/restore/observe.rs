@@ -1,6 +1,7 @@
 //! Collects what [`decide`] needs, and carries out the stages that need only the store and the cloud.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_backup::bucket::{Bucket, BucketError};
@@ -9,35 +10,36 @@ use quorate_backup::observed::{Answer, CloudReport, Observed, Stored};
 use quorate_backup::{Backup, Manifest, Name, Server};
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
-use quorate_base::types::{ClusterId, RaftId};
+use quorate_base::types::ClusterId;
+use quorate_config::Config;
+use quorate_formation::join::Sources;
 use quorate_server::serve::backups::Stores;
 use quorate_state::enrolment::Record;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::at_bootstrap::RestoreInputs;
 use super::cloud::Witness;
 use super::partners::peers;
 use super::role::Roles;
-use crate::components::Components;
-use crate::join::Sources;
-use crate::membership::evidence::Evidence;
+use crate::server::ServerRecovery;
 
 /// How often a server looks for a new manifest.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a leader has to object. That allows for an election, a poll, and a request that times out.
-pub(super) const OBJECTION_TIME: Duration = Duration::from_secs(20);
+pub(crate) const OBJECTION_TIME: Duration = Duration::from_secs(20);
 /// How often the store is read in full, and tested for conditional writes if it lacks them.
-pub(super) const READ_INTERVAL: Duration = Duration::from_mins(1);
+pub(crate) const READ_INTERVAL: Duration = Duration::from_mins(1);
 /// A round needs at most four writes, unless other servers get ahead of it.
 const WRITES_MAX: usize = 8;
 const ONLY_AN_OPERATOR: &str =
     "only an operator may confirm that, because backup.restore_at_bootstrap is false";
 
 /// One server's view of its store, with what it has to remember from one round to the next.
-pub(super) struct Observer<'a> {
-    pub(super) components: &'a Components,
+pub(crate) struct Observer<'a> {
+    pub(super) recovery: &'a ServerRecovery,
     pub(super) stores: &'a Stores,
-    raft_id: RaftId,
+    settings: &'a watch::Receiver<Arc<Config>>,
     /// `None` on a blank server.
     pub(super) roles: Option<Roles<'a>>,
     witness: Witness<'a>,
@@ -50,18 +52,17 @@ pub(super) struct Observer<'a> {
 
 impl<'a> Observer<'a> {
     pub(super) fn new(
-        components: &'a Components,
+        recovery: &'a ServerRecovery,
+        inputs: &'a RestoreInputs,
         stores: &'a Stores,
-        raft_id: RaftId,
         roles: Option<Roles<'a>>,
-        evidence: watch::Receiver<Evidence>,
     ) -> Self {
         Self {
-            components,
+            recovery,
             stores,
-            raft_id,
+            settings: &inputs.settings,
             roles,
-            witness: Witness::new(components, stores, evidence),
+            witness: Witness::new(recovery, inputs, stores),
             revoked: None,
             challenges: Challenges::default(),
             exclusive: None,
@@ -86,7 +87,7 @@ impl<'a> Observer<'a> {
             // A successor is in the manifest before it exists, so this order never takes it for a stray.
             let heard = match self.roles {
                 Some(_) => BTreeSet::new(),
-                None => self.components.heard_from_clients().await,
+                None => self.recovery.successions.heard_from_clients().await,
             };
             let manifest = bucket.manifest().await?;
             let mut observed = self.observe(manifest, read_at).await;
@@ -102,7 +103,7 @@ impl<'a> Observer<'a> {
                         .propose_manifest(observed.manifest.as_ref(), *next)
                         .await?;
                     if is_first {
-                        self.components.backups.manifest_created.notify_waiters();
+                        self.recovery.backups.manifest_created.notify_waiters();
                     }
                 }
                 stage => {
@@ -156,27 +157,30 @@ impl<'a> Observer<'a> {
         manifest: Option<Manifest>,
         read_at: Instant,
     ) -> Observed {
-        let components = self.components;
+        let recovery = self.recovery;
         let answer = self.challenges.answer(manifest.as_ref(), read_at);
-        let own = components.as_server(self.raft_id);
-        let view = components.raft_view.borrow().clone();
+        let own = recovery.as_server();
+        let settings = Arc::clone(&self.settings.borrow());
+        let view = recovery.cluster.raft_view.borrow().clone();
         let only_follows =
-            view.leader.is_some() && !view.is_leader && !components.backups.may_be_replaced();
+            view.leader.is_some() && !view.is_leader && !recovery.backups.may_be_replaced();
         let peers = if only_follows {
             Vec::new()
         } else {
-            peers(components).await
+            peers(&recovery.cluster, &recovery.backups).await
         };
         let member = match &mut self.roles {
             Some(roles) => Some(roles.member(manifest.as_ref(), &own, &peers).await),
             None => None,
         };
-        let bootstrap_obstacle = match components.bootstrap() {
-            Some(bootstrap) if view.leader.is_none() => bootstrap
-                .obstacle_once_blank(&peers.iter().map(|peer| peer.server.raft_id).collect()),
-            _ => None,
+        let bootstrap_obstacle = if view.leader.is_none() {
+            recovery
+                .bootstrap
+                .obstacle_once_blank(&peers.iter().map(|peer| peer.server.raft_id).collect())
+        } else {
+            None
         };
-        let predecessors = components.membership.predecessors();
+        let predecessors = recovery.cluster.membership.predecessors();
         let is_released = |old: &ClusterId| predecessors.clients_follow(*old) == Some(true);
         let (released, held) = predecessors.clusters().into_iter().partition(is_released);
         Observed {
@@ -184,13 +188,12 @@ impl<'a> Observer<'a> {
             member,
             peers,
             sources: self.stores.sources(),
-            addresses: Sources::parse(&components.settings.now())
-                .map_or_default(|it| it.addresses()),
+            addresses: Sources::parse(&settings).map_or_default(|it| it.addresses()),
             held,
             released,
             heard: BTreeSet::new(),
             proven: BTreeSet::new(),
-            knew_of_backup: lock(&components.backups.finding).knows_of_backup(),
+            knew_of_backup: lock(&recovery.backups.finding).knows_of_backup(),
             bootstrap_obstacle,
             manifest,
             answer,
@@ -298,17 +301,6 @@ impl Challenges {
             && manifest.challenge.is_some()
         {
             self.awaited = Some(manifest.servers.clone());
-        }
-    }
-}
-
-impl Components {
-    /// This server as the store's records describe it.
-    pub(super) fn as_server(&self, raft_id: RaftId) -> Server {
-        Server {
-            raft_id,
-            name: self.config.node_name.to_string(),
-            machine: lock(&self.backups.machine).clone(),
         }
     }
 }

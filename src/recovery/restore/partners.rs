@@ -8,21 +8,21 @@ use quorate_api::backups::{BackupAvailability, BackupView};
 use quorate_backup::Server;
 use quorate_backup::observed::Peer;
 use quorate_base::types::{NodeName, Warning, short_list};
+use quorate_cluster::Cluster;
+use quorate_formation::bootstrap::{Gate, Partners};
 use quorate_gossip::members::{alive_servers, has_raft_id, other_servers};
 use quorate_server::protocol::call;
-
-use crate::components::Components;
-use crate::server::bootstrap::{Gate, Partners};
+use quorate_server::serve::backups::BackupStatus;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The views of the other servers that answer.
-async fn views(components: &Components) -> Vec<(NodeName, BackupView)> {
-    let members = components.gossip.servers();
-    let others = other_servers(&members, components.gossip.own().node_id)
+async fn views(cluster: &Cluster) -> Vec<(NodeName, BackupView)> {
+    let members = cluster.gossip.servers();
+    let others = other_servers(&members, cluster.gossip.own().node_id)
         .filter_map(|server| Some((&server.info.name, server.info.server()?.rpc_addr)));
     let asked = others.map(async |(name, addr)| {
-        let answer = call::backup_view().send(components.router.pool(), addr, ASK_TIMEOUT);
+        let answer = call::backup_view().send(cluster.router.pool(), addr, ASK_TIMEOUT);
         Some((name.clone(), answer.await.ok()?))
     });
     let answers = join_all(asked.collect::<Vec<_>>()).await;
@@ -30,10 +30,10 @@ async fn views(components: &Components) -> Vec<(NodeName, BackupView)> {
 }
 
 /// The other servers that answer, as the decision sees them.
-pub(super) async fn peers(components: &Components) -> Vec<Peer> {
-    let url = components.backups.first_url();
-    let views = views(components).await;
-    let members = components.gossip.servers();
+pub(crate) async fn peers(cluster: &Cluster, backups: &BackupStatus) -> Vec<Peer> {
+    let url = backups.first_url();
+    let views = views(cluster).await;
+    let members = cluster.gossip.servers();
     let peer = |(name, view): (NodeName, BackupView)| {
         let member = members
             .iter()
@@ -53,8 +53,8 @@ pub(super) async fn peers(components: &Components) -> Vec<Peer> {
 }
 
 /// Says which other servers know of a backup to restore, and where.
-pub(super) async fn found_by_others(components: &Components) -> Option<String> {
-    let mut finders = views(components).await;
+pub(crate) async fn found_by_others(cluster: &Cluster) -> Option<String> {
+    let mut finders = views(cluster).await;
     let has_seen_it = finders
         .iter()
         .any(|(_, view)| view.finding == BackupAvailability::Backup);
@@ -70,10 +70,10 @@ pub(super) async fn found_by_others(components: &Components) -> Option<String> {
 }
 
 /// The warning of a server that may not start without data, although it finds its store empty.
-pub(super) async fn missed_backup(components: &Components) -> Warning {
-    let found = found_by_others(components).await;
+pub(crate) async fn missed_backup(cluster: &Cluster, backups: &BackupStatus) -> Warning {
+    let found = found_by_others(cluster).await;
     let found = found.unwrap_or_else(|| "a backup was found earlier".to_owned());
-    let url = components.backups.first_url().unwrap_or_default();
+    let url = backups.first_url().unwrap_or_default();
     Warning::new(
         format!("this server finds {url} empty, but {found}"),
         "Mount the folder on this server, or give all servers the same backup.url. `quorate info -why` on the other \
@@ -83,13 +83,13 @@ pub(super) async fn missed_backup(components: &Components) -> Warning {
 }
 
 /// The servers that know of the backup, and would restore it from the same place.
-pub(super) async fn partners(components: &Components) -> Partners {
-    let url = components.backups.first_url();
-    let mut views = views(components).await;
+pub(crate) async fn partners(cluster: &Cluster, backups: &BackupStatus) -> Partners {
+    let url = backups.first_url();
+    let mut views = views(cluster).await;
     views.retain(|(_, view)| {
         view.restores && view.backup_url == url && view.finding.knows_of_backup()
     });
-    let own = components.gossip.own().server().map(|role| role.raft_id);
+    let own = cluster.gossip.own().server().map(|role| role.raft_id);
     let stuck = views
         .iter()
         .filter(|(_, view)| view.finding == BackupAvailability::OutOfReach);
@@ -105,8 +105,8 @@ pub(super) async fn partners(components: &Components) -> Partners {
 
 /// Names the new servers with which this one would form no cluster, although its gate is open. They
 /// need not be blank, because one that knows nothing of the backup keeps making proposals.
-pub(super) fn left_out(components: &Components, gate: &Gate) -> Option<Warning> {
-    let members = components.gossip.servers();
+pub(crate) fn left_out(cluster: &Cluster, gate: &Gate) -> Option<Warning> {
+    let members = cluster.gossip.servers();
     let silent =
         alive_servers(&members).filter(|(_, role)| !gate.accepts(std::iter::once(role.raft_id)));
     let silent = short_list(silent.map(|(server, _)| &server.info.name));

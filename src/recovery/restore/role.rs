@@ -2,22 +2,23 @@
 
 use quorate_backup::observed::{Leader, Member, Peer, Role};
 use quorate_backup::{Manifest, Server};
+use quorate_base::datadir::DataDir;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, INDEX_GAP, chain};
 use quorate_raft::{Freshness, PeerStatus, Raft, offline};
-use quorate_server::serve::backups::upload::{describe, position};
 use quorate_state::State;
 use tokio::time::Instant;
 
-use super::ELECTION;
 use super::cloud::NEW_MACHINE_TIME;
-use crate::components::Components;
+use crate::backups::upload::{describe, position};
+use crate::server::ServerRecovery;
+use crate::succession::ELECTION;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// What a member remembers about its roles.
-pub(super) struct Roles<'a> {
-    components: &'a Components,
+pub(crate) struct Roles<'a> {
+    recovery: &'a ServerRecovery,
     raft: &'a Raft,
     cluster: ClusterId,
     leaderless_since: Option<Instant>,
@@ -29,12 +30,12 @@ pub(super) struct Roles<'a> {
 
 impl<'a> Roles<'a> {
     pub(super) const fn new(
-        components: &'a Components,
+        recovery: &'a ServerRecovery,
         raft: &'a Raft,
         cluster: ClusterId,
     ) -> Self {
         Self {
-            components,
+            recovery,
             raft,
             cluster,
             leaderless_since: None,
@@ -51,7 +52,7 @@ impl<'a> Roles<'a> {
         peers: &[Peer],
     ) -> Member {
         let Self {
-            components,
+            recovery,
             raft,
             cluster,
             ..
@@ -69,7 +70,7 @@ impl<'a> Roles<'a> {
         };
         let mut position =
             if manifest.is_some_and(|manifest| manifest.awaits_survivor(cluster, own)) {
-                position(&last_state(components, raft).await, raft)
+                position(&last_state(&recovery.dir, raft).await, raft)
             } else {
                 position(&raft.shared_state(), raft)
             };
@@ -89,9 +90,9 @@ impl<'a> Roles<'a> {
                 .map(|server| describe(raft, server))
                 .collect(),
             position,
-            has_moved: components.backups.has_moved(),
-            is_fenced: components.backups.is_fenced(),
-            restores: components.backups.obeys_store,
+            has_moved: recovery.backups.state().has_moved,
+            is_fenced: recovery.backups.state().is_fenced,
+            restores: recovery.backups.obeys_store,
         }
     }
 
@@ -106,8 +107,8 @@ impl<'a> Roles<'a> {
         let answers = |voter: &&PeerStatus| {
             voter.id == status.id || peers.iter().any(|peer| peer.server.raft_id == voter.id)
         };
-        self.components.backups.obeys_store
-            && self.components.config.cloud.enabled
+        self.recovery.backups.obeys_store
+            && self.recovery.config.cloud.enabled
             && since.elapsed() >= ELECTION
             && status.voters().filter(answers).count() * 2 <= status.voters().count()
     }
@@ -124,7 +125,7 @@ impl<'a> Roles<'a> {
             };
             (term, leader)
         });
-        leader.day = self.components.clock.now_ms() / DAY_MS;
+        leader.day = self.recovery.clock.now_ms() / DAY_MS;
         if let Some(manifest) = manifest {
             leader.note(manifest, self.cluster);
             self.listed
@@ -139,11 +140,9 @@ impl<'a> Roles<'a> {
 }
 
 /// A survivor's state after its whole log, whose last entries the lost leader may have acknowledged.
-pub(super) async fn last_state(components: &Components, raft: &Raft) -> State {
+pub(crate) async fn last_state(dir: &DataDir, raft: &Raft) -> State {
     let own = raft.status().id;
-    let replayed = components
-        .dir
-        .work(move |dir| dir.location().map(|path| offline::last_state(path, own)));
+    let replayed = dir.work(move |dir| dir.location().map(|path| offline::last_state(path, own)));
     match replayed.await.transpose() {
         Ok(replayed) => replayed.unwrap_or_else(|| raft.state()),
         Err(error) => {

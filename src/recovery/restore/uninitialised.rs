@@ -13,15 +13,16 @@ use quorate_base::datadir::DataDirError;
 use quorate_base::host::lock;
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
+use quorate_formation::bootstrap::{Gate, Plan};
 use quorate_gossip::members::alive_servers;
+use quorate_server::serve::backups::BackupStatus;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::advice::{Advice, unreadable, unusable};
 use super::observe::Observer;
 use super::partners::{left_out, missed_backup, partners};
-use crate::components::Components;
-use crate::server::bootstrap::{Gate, Plan};
+use crate::server::ServerRecovery;
 
 /// The pause between two rounds. Each reads the store.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -51,7 +52,7 @@ impl From<Warning> for Wait {
 
 /// A server that has no cluster yet.
 pub(super) struct UninitialisedServer<'a> {
-    components: &'a Components,
+    recovery: &'a ServerRecovery,
     observer: Observer<'a>,
     verdict: Option<(Name, Verdict, Instant)>,
 }
@@ -59,7 +60,7 @@ pub(super) struct UninitialisedServer<'a> {
 impl<'a> UninitialisedServer<'a> {
     pub(super) const fn new(observer: Observer<'a>) -> Self {
         Self {
-            components: observer.components,
+            recovery: observer.recovery,
             observer,
             verdict: None,
         }
@@ -68,20 +69,19 @@ impl<'a> UninitialisedServer<'a> {
     /// Keeps the gate up to date. The caller drops this once the server is in a cluster.
     #[expect(clippy::infinite_loop, reason = "the caller ends it")]
     pub(super) async fn run(mut self, gate: &watch::Sender<Gate>) {
-        let (components, mut predecessors) = (
-            self.components,
-            self.components.membership.watch_predecessors(),
-        );
+        let recovery = self.recovery;
+        let mut predecessors = recovery.cluster.membership.watch_predecessors();
         loop {
-            let servers = components.gossip.servers();
+            let servers = recovery.cluster.gossip.servers();
             let is_joining =
                 alive_servers(&servers).any(|(server, _)| server.info.cluster.is_some());
-            let blank = match components.bootstrap() {
-                Some(bootstrap) if !is_joining => bootstrap.blank_servers().await,
-                _ => None,
+            let blank = if is_joining {
+                None
+            } else {
+                recovery.bootstrap.blank_servers().await
             };
             let Some(blank) = blank else {
-                components.warn(WarningCode::RestoreWaiting, None);
+                recovery.warnings.set(WarningCode::RestoreWaiting, None);
                 tokio::time::sleep(PAUSE / 10).await;
                 continue;
             };
@@ -89,10 +89,10 @@ impl<'a> UninitialisedServer<'a> {
             let examined = if let Ok(examined) = timeout(PAUSE * 2, &mut examining).await {
                 examined
             } else {
-                publish(components, gate, Err(slow(components).into())).await;
+                publish(recovery, gate, Err(slow(&recovery.backups).into())).await;
                 examining.await
             };
-            publish(components, gate, examined).await;
+            publish(recovery, gate, examined).await;
             // Another server may not have looked into the store yet.
             let is_settled = matches!(*gate.borrow(), Gate::Closed)
                 || gate.borrow().accepts(blank.iter().copied());
@@ -103,14 +103,14 @@ impl<'a> UninitialisedServer<'a> {
 
     /// Returns the open gate, or why it stays closed.
     async fn examine(&mut self) -> Result<Gate, Wait> {
-        let components = self.components;
+        let recovery = self.recovery;
         let (stage, observed, bucket) = self.observer.advance().await.map_err(unreadable)?;
         let is_exclusive = self
             .observer
             .is_exclusive(&bucket)
             .await
             .map_err(unreadable)?;
-        lock(&components.backups.manifest).clone_from(&observed.manifest);
+        lock(&recovery.backups.manifest).clone_from(&observed.manifest);
         let advice = Advice::new(&observed, &bucket.location);
         let with_backup = |warning| Wait {
             warning,
@@ -124,7 +124,7 @@ impl<'a> UninitialisedServer<'a> {
             }
             (Stage::Blocked(Cause::EmptyStore), _) => {
                 return Err(Wait {
-                    warning: missed_backup(components).await,
+                    warning: missed_backup(&recovery.cluster, &recovery.backups).await,
                     finding: Some(BackupAvailability::OutOfReach),
                 });
             }
@@ -137,12 +137,13 @@ impl<'a> UninitialisedServer<'a> {
         let verified = self.verify(&bucket, backup).await;
         verified.map_err(|error| with_backup(unusable(&error)))?;
         // The clients wait until the successor has restored the backup.
-        let held = components
+        let held = recovery
+            .successions
             .record(Predecessors::of_all(manifest.clusters(), false))
             .await;
         held.map_err(|error| with_backup(unwritable(&error)))?;
         Ok(Gate::Restores(Arc::new(Plan {
-            partners: partners(components).await,
+            partners: partners(&recovery.cluster, &recovery.backups).await,
             own_machine: observed.own.machine.clone(),
             old: manifest.cluster,
             last_of_lineage: manifest.last_of_lineage(&observed.released),
@@ -156,7 +157,7 @@ impl<'a> UninitialisedServer<'a> {
     /// Restarts this server without the clients of these clusters.
     async fn ignore(&self, strays: &BTreeSet<ClusterId>) -> Result<Gate, Warning> {
         let clusters = short_list(strays);
-        if (&self.components.membership.strays | strays).len() > STRAYS_MAX {
+        if (&self.recovery.cluster.membership.strays | strays).len() > STRAYS_MAX {
             return Err(Warning::new(
                 format!(
                     "clients of more than {STRAYS_MAX} other clusters call this server, such as {clusters}"
@@ -165,7 +166,7 @@ impl<'a> UninitialisedServer<'a> {
             ));
         }
         warn!(target: "agent.backup", clusters, "ignoring clients of other clusters than the store's");
-        let restarted = self.components.restart_ignoring(strays).await;
+        let restarted = self.recovery.successions.restart_ignoring(strays).await;
         restarted.map_err(|error| unwritable(&error))?;
         Ok(Gate::Closed)
     }
@@ -187,34 +188,34 @@ impl<'a> UninitialisedServer<'a> {
 
 /// Sets the gate, the warning and the finding together, so that they never disagree.
 async fn publish(
-    components: &Components,
+    recovery: &ServerRecovery,
     sender: &watch::Sender<Gate>,
     examined: Result<Gate, Wait>,
 ) {
     let warning = match &examined {
-        Ok(gate) => left_out(components, gate),
+        Ok(gate) => left_out(&recovery.cluster, gate),
         Err(wait) => Some(wait.warning.clone()),
     };
     let (gate, finding) = match examined {
         Ok(Gate::Open) => (Gate::Open, Some(BackupAvailability::Empty)),
         Ok(gate) => (gate, Some(BackupAvailability::Backup)),
         // The others have found that the old cluster is lost, and this server's fault must not hold them up.
-        Err(_) if components.membership.predecessors().held().is_some() => (
-            Gate::Agrees(partners(components).await),
+        Err(_) if recovery.cluster.membership.predecessors().held().is_some() => (
+            Gate::Agrees(partners(&recovery.cluster, &recovery.backups).await),
             Some(BackupAvailability::OutOfReach),
         ),
         Err(wait) => (Gate::Closed, wait.finding),
     };
     if let Some(finding) = finding {
-        *lock(&components.backups.finding) = finding;
+        *lock(&recovery.backups.finding) = finding;
     }
-    components.warn(WarningCode::RestoreWaiting, warning);
+    recovery.warnings.set(WarningCode::RestoreWaiting, warning);
     sender.send_replace(gate);
 }
 
 /// The warning for a round that lasts, which the store's own time limit ends only after minutes.
-fn slow(components: &Components) -> Warning {
-    let url = components.backups.first_url().unwrap_or_default();
+fn slow(backups: &BackupStatus) -> Warning {
+    let url = backups.first_url().unwrap_or_default();
     Warning::new(
         format!(
             "reading {url}, or asking the cloud, has not finished within {} s",

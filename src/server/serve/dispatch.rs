@@ -3,48 +3,26 @@
 
 use std::sync::Arc;
 
-use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, ready};
 use quorate_api::NodeError;
-use quorate_api::fleet::NodeReport;
-use quorate_autojoin::bootstrap::{self, machines::Addresses};
 use quorate_base::acl::{ApiCaller, Authorizer};
-use quorate_base::types::RaftId;
 use quorate_state::Applied;
 use quorate_state::limits::Caller;
 
 use super::acl::is_open;
 use super::audit::{Entry, Outcome};
+use super::handlers::Connection;
 use super::local::{Local, addresses};
 use super::reads::{Admitted, Rejection};
 use super::voters;
 use crate::protocol::table::Class;
-use crate::protocol::{RaftMessage, Request, Response, SurvivorStep};
-
-/// Another agent's connection to the server port. The agent implements it, because these handlers need
-/// to know who has connected, and the parts of the agent that lie above this crate.
-pub trait Connection: Sync {
-    /// The generation of the sender's process.
-    fn generation(&self) -> u64;
-    fn raft<'a>(&'a self, message: &'a RaftMessage) -> BoxFuture<'a, Response>;
-    fn bootstrap<'a>(&'a self, message: &'a bootstrap::Message) -> BoxFuture<'a, Response>;
-    fn own_addresses<'a>(&'a self, asked: &'a Addresses) -> BoxFuture<'a, Response>;
-    fn check_store(&self) -> BoxFuture<'_, Response>;
-    fn survivor(&self) -> BoxFuture<'_, Response>;
-    fn survivor_step(&self, to: RaftId, step: SurvivorStep) -> BoxFuture<'_, Response>;
-    fn take_report<'a>(&'a self, report: &'a NodeReport) -> BoxFuture<'a, Response>;
-    fn why(&self, caller: &ApiCaller) -> Response;
-    fn predecessors(&self) -> Response;
-    fn backup_view(&self) -> Response;
-    fn gossip_keys(&self) -> Response;
-}
+use crate::protocol::{Request, Response};
 
 impl Local {
     /// Handles a request. Returns `NotLeader` if another server has to handle it. Only the requests
     /// of [`Class::Direct`] need their `connection`.
     pub async fn answer(
         &self,
-        connection: Option<&dyn Connection>,
+        connection: Option<Connection<'_>>,
         caller: &ApiCaller,
         request: &Request,
     ) -> Response {
@@ -108,7 +86,7 @@ impl Local {
     #[expect(clippy::cognitive_complexity, reason = "one arm for each request")]
     async fn run(
         &self,
-        connection: Option<&dyn Connection>,
+        connection: Option<Connection<'_>>,
         caller: &ApiCaller,
         sender: Caller<'_>,
         request: &Request,
@@ -179,25 +157,25 @@ impl Local {
                 self.admitted_servers.add(servers.iter().copied());
                 Response::Changed
             }
-            Request::Raft(message) => on(connection, |from| from.raft(message)).await,
-            Request::Founding(message) => on(connection, |from| from.bootstrap(message)).await,
-            Request::OwnAddresses(asked) => on(connection, |from| from.own_addresses(asked)).await,
-            Request::CheckStore => on(connection, Connection::check_store).await,
-            Request::Survivor => on(connection, Connection::survivor).await,
-            Request::SurvivorStep(to, step) => {
-                on(connection, |from| from.survivor_step(*to, *step)).await
-            }
-            Request::Report(report) => on(connection, |from| from.take_report(report)).await,
             Request::Stopping(server) => {
-                on(connection, |from| {
-                    self.note_stop(*server, from.generation()).boxed()
-                })
-                .await
+                let from = connection.ok_or_else(misplaced)?.sender;
+                Box::pin(self.note_stop(*server, from.remote.party.generation)).await
             }
-            Request::Why => connection.map_or_else(misplaced, |from| from.why(caller)),
-            Request::Predecessors => connection.map_or_else(misplaced, Connection::predecessors),
-            Request::BackupView => connection.map_or_else(misplaced, Connection::backup_view),
-            Request::GossipKeys => connection.map_or_else(misplaced, Connection::gossip_keys),
+            // The crates above this one register the handlers of these requests.
+            Request::Raft(_)
+            | Request::Founding(_)
+            | Request::OwnAddresses(_)
+            | Request::GossipKeys
+            | Request::CheckStore
+            | Request::Survivor
+            | Request::SurvivorStep(..)
+            | Request::Predecessors
+            | Request::BackupView
+            | Request::Report(_)
+            | Request::Why => {
+                let answer = connection.and_then(|from| from.answer(caller, request));
+                answer.ok_or_else(misplaced)?.await
+            }
             // Routing has used these up before a request gets here.
             Request::To(_) | Request::From(_) | Request::Wan(_) => misplaced(),
         })
@@ -209,7 +187,7 @@ impl Local {
         caller: &ApiCaller,
         request: &Request,
     ) -> Result<Arc<Authorizer>, Rejection> {
-        if self.backups.awaits_restore(&self.raft) || self.backups.may_be_replaced() {
+        if self.backups.withholds_data(&self.raft) {
             // The caller waits as for an election. The backup may have a token that is unknown now.
             let is_unknown = !is_open(caller, request) && self.guard().authorizer(caller).is_err();
             if request.row().class == Class::Data || is_unknown {
@@ -227,14 +205,6 @@ impl Local {
         self.check_rates(self.sender(caller, Some(&authorizer)), request)?;
         Ok(authorizer)
     }
-}
-
-/// Runs a handler that needs the sender's connection.
-fn on<'a>(
-    connection: Option<&'a dyn Connection>,
-    handler: impl FnOnce(&'a dyn Connection) -> BoxFuture<'a, Response>,
-) -> BoxFuture<'a, Response> {
-    connection.map_or_else(|| ready(misplaced()).boxed(), handler)
 }
 
 fn misplaced() -> Response {

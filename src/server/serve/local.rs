@@ -13,6 +13,7 @@ use quorate_base::telemetry::AuditLog;
 use quorate_base::types::duration::millis;
 use quorate_base::types::{RaftId, SessionId};
 use quorate_config::Config;
+use quorate_enrol::Issuer;
 use quorate_gossip::Gossip;
 use quorate_raft::{Freshness, Raft, ServerState, Status};
 use quorate_state::acl::{Pull, View};
@@ -36,7 +37,6 @@ use super::writes::Writes;
 use crate::protocol::{Payload, Response, Time, call};
 use crate::rpc::Pool;
 use crate::serve::backups::BackupStatus;
-use quorate_enrol::Issuer;
 
 /// The request handler for this server's own raft node.
 #[derive(Debug, Clone)]
@@ -153,6 +153,10 @@ impl Local {
 
     pub fn guard(&self) -> &Guard {
         &self.guard
+    }
+
+    pub const fn raft(&self) -> &Raft {
+        &self.raft
     }
 
     /// The copy of the primary datacenter's ACL objects.

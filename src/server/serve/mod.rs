@@ -19,7 +19,7 @@
 //! | ACL pull from a secondary | `acl/primary.rs` |
 //! | Session renewal | `session_timers.rs` |
 //! | Snapshot download | `snapshots.rs` |
-//! | Status of backups | `backups/`, which also takes them |
+//! | Status of backups | `backups/` |
 //! | Notice of a server's stop | `stopping.rs` |
 //! | Removal of a server, or transfer of leadership | `voters.rs` |
 //! | Admission of servers | `admitted.rs` |
@@ -36,6 +36,7 @@ mod audit;
 pub mod backups;
 pub mod dispatch;
 mod enrolment;
+pub mod handlers;
 pub mod limits;
 pub mod local;
 mod majority;

@@ -30,7 +30,7 @@ pub fn draining_servers(raft: &Raft) -> BTreeSet<RaftId> {
 }
 
 /// Whether the catalog says that this server's machine is in its last seconds.
-pub(super) fn is_ending(raft: &Raft) -> bool {
+pub fn is_ending(raft: &Raft) -> bool {
     let status = raft.status();
     let own = status.peer(status.id);
     let notice = own.and_then(|own| cloud_notice(&raft.shared_state(), &own.peer));

@@ -97,7 +97,11 @@ async fn forms(join: &str, machine: impl Fn(&World, u8) -> Io) {
         for (n, agent) in (1..).zip(&agents) {
             println!(
                 "n{n}: {}",
-                quorate_agent::Internals::of(agent).node("").why().line()
+                quorate_agent::Internals::of(agent)
+                    .node("")
+                    .health()
+                    .why()
+                    .line()
             );
         }
         let first = agents[0].leader().await?;
@@ -307,6 +311,7 @@ async fn lone_server_names_the_group_that_auto_searched() {
         Some(
             quorate_agent::Internals::of(&agent)
                 .node("")
+                .health()
                 .why()
                 .readiness
                 .line,

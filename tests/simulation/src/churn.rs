@@ -210,7 +210,7 @@ impl Churn {
         let refusal = format!("no running machine of the group web has {ip}");
         for _ in 0..SETTLE_MS / 1_000 {
             self.advance(1_000);
-            if self.world.computers[at].with(|node| node.why().line().contains(&refusal))
+            if self.world.computers[at].with(|node| node.health().why().line().contains(&refusal))
                 == Some(true)
             {
                 return;

@@ -148,7 +148,9 @@ impl Cold {
         let waits = self.enough_since.map_or(0, |since| self.world.now - since);
         // A server founds nothing before its first attempt at each listed address has ended.
         let is_held_up = |it: &Computer| {
-            let sources = it.with(|node| node.why().sources).unwrap_or_default();
+            let sources = it
+                .with(|node| node.health().why().sources)
+                .unwrap_or_default();
             sources.iter().any(|source| source.busy_for.is_some())
         };
         if self.world.computers.iter().any(knows_leader) {
@@ -279,7 +281,7 @@ fn check_alone(computer: &Computer) {
         return;
     }
     let info = computer.with(|node| {
-        let why = node.why();
+        let why = node.health().why();
         (why.is_ready(), why.is_formed)
     });
     let (is_ready, is_formed) = info.unwrap_or_default();

@@ -148,7 +148,7 @@ impl Computer {
 
     /// Whether an agent runs and reports that it is ready.
     pub fn is_ready(&self) -> bool {
-        self.with(|node| node.why().is_ready()) == Some(true)
+        self.with(|node| node.health().why().is_ready()) == Some(true)
     }
 
     /// The agent, while one runs.

@@ -151,7 +151,7 @@ fn check_reports(world: &mut World, agents: usize) {
 /// Takes a running server out of the API's list, and puts it back. Its warning has to follow both.
 fn lose_tag(world: &mut World) {
     let is_warned = |world: &World| {
-        let report = world.computers[0].with(|node| node.why());
+        let report = world.computers[0].with(|node| node.health().why());
         report.is_some_and(|report| report.warnings.contains_key(&WarningCode::ServerNotListed))
     };
     let others = world.computers[1..OLD.end].iter().map(|server| server.ip);
@@ -205,7 +205,8 @@ fn until(world: &mut World, what: &str, limit_ms: u64, is_so: impl Fn(&World) ->
     while !story::has_failed() && !is_so(world) {
         if world.now >= began + limit_ms {
             let on = world.computers.iter().filter(|it| it.is_on());
-            let reports = on.filter_map(|it| Some((&it.role.name, it.with(|node| node.why())?)));
+            let reports =
+                on.filter_map(|it| Some((&it.role.name, it.with(|node| node.health().why())?)));
             let late = reports.filter(|(_, report)| !report.is_ready());
             let late: Vec<_> = late.map(|(name, it)| (name, it.line())).collect();
             let (count, first) = (late.len(), late.first());

@@ -8,9 +8,9 @@ use std::task::Poll;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use quorate_agent::Cards;
 use quorate_autojoin::address::{Assigned, Interfaces};
 use quorate_base::host::{Datagrams, FileSystem, Host, Listener, Stream};
+use quorate_formation::address::Cards;
 use quorate_providers::internal::{Dns, DnsError, Known, Question, Record, RecordKind};
 use quorate_providers::{Environment, Io};
 

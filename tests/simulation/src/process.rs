@@ -12,9 +12,10 @@ use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, RecordType};
 use http::Request;
 use quorate_agent::Api;
-use quorate_agent::{Agent, End, Internals, pick_address};
+use quorate_agent::{Agent, Internals, pick_address};
 use quorate_api::backups::{Choice, Source};
 use quorate_base::types::{ClusterId, NodeId, RaftId, SessionId};
+use quorate_cluster::End;
 use quorate_config::Config;
 use quorate_directory::Directory;
 use quorate_http::Node;
@@ -76,12 +77,12 @@ impl Running {
             cluster,
             ..Choice::default()
         };
-        let planned = self.node.recover(choice, None).await;
+        let planned = self.node.recovery().recover(choice, None).await;
         let plan = planned.map_err(|error| error.to_string())?;
         if plan.digest.is_none() {
             return Err(format!("{plan:?}"));
         }
-        let applied = self.node.recover(choice, plan.digest).await;
+        let applied = self.node.recovery().recover(choice, plan.digest).await;
         applied.map(drop).map_err(|error| error.to_string())
     }
 }

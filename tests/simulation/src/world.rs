@@ -436,7 +436,7 @@ impl World {
     fn lack(&self, family: char) -> Option<String> {
         for computer in self.members(family) {
             let name = &computer.role.name;
-            let Some(report) = computer.with(|node| node.why()) else {
+            let Some(report) = computer.with(|node| node.health().why()) else {
                 return Some(format!("{name} does not run"));
             };
             if !report.is_ready() {
@@ -463,7 +463,7 @@ impl World {
     /// Fails the run and reports the state of each computer.
     pub fn explain(&self, failure: &str) {
         for computer in self.computers.iter().filter(|it| it.is_member()) {
-            let why = computer.with(|node| node.why().line());
+            let why = computer.with(|node| node.health().why().line());
             let (name, status) = (&computer.role.name, computer.raft_status());
             self.tell(&format!(
                 "{name}: {why:?}; {} alive; {status:?}",

@@ -4,9 +4,9 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_agent::recover::{self, Intent, RecoverError, Stopped};
 use quorate_base::types::{chain, short_list};
 use quorate_raft::offline::{StoredPeer, missing_log};
+use quorate_recovery::disk::{self, Intent, RecoverError, Stopped};
 
 use super::FAILED;
 use crate::cli::{Failure, World};
@@ -21,7 +21,7 @@ pub(super) fn run(
     world: &mut World,
 ) -> Result<(), Failure> {
     let failed = |error: RecoverError| Failure::new(format!("{FAILED}: {}", chain(&error)));
-    let (stopped, intent) = recover::plan(dir).map_err(failed)?;
+    let (stopped, intent) = disk::plan(dir).map_err(failed)?;
     world.out.lines(describe(&stopped, &intent, dir));
     if !applies {
         return Ok(());
@@ -29,7 +29,7 @@ pub(super) fn run(
     if !is_forced && stopped.pending.is_none() {
         check_others_are_down(&stopped)?;
     }
-    let Intent { from, to, .. } = recover::apply(dir).map_err(failed)?;
+    let Intent { from, to, .. } = disk::apply(dir).map_err(failed)?;
     world.out.line(format!(
         "Start the server as before. It then continues cluster {from} as {to}, and the other survivors \
          and the clients follow by themselves"
@@ -60,7 +60,7 @@ fn describe(stopped: &Stopped, intent: &Intent, dir: &Path) -> Vec<String> {
     for server in &stopped.stored.peers {
         let role = if server.is_voter { "voter" } else { "no vote" };
         let own = (server.id == stopped.raft_id).then_some(", this server");
-        let (server, own) = (recover::describe(server), own.unwrap_or_default());
+        let (server, own) = (disk::describe(server), own.unwrap_or_default());
         lines.push(format!("  {server}: {role}{own}"));
     }
     let (index, term) = stopped.stored.last.unwrap_or_default();

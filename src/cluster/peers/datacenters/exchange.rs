@@ -46,7 +46,7 @@ enum Failure {
 
 impl Datacenters {
     /// Notes that all live servers of this cluster know of a predecessor whose clients are held.
-    pub(crate) fn note_shared_hold(&self, held: ClusterId) {
+    pub fn note_shared_hold(&self, held: ClusterId) {
         *lock(&self.shared_hold) = Some(held);
     }
 
@@ -91,7 +91,7 @@ impl Datacenters {
     }
 
     /// Whether a server of another datacenter may send this request from this address.
-    pub(crate) fn admits(&self, ip: IpAddr, request: &Request) -> bool {
+    pub fn admits(&self, ip: IpAddr, request: &Request) -> bool {
         let has_key = matches!(request, Request::Wan(WanRequest::Hello(hello))
             if hello.proof.is_some() && self.is_proof(ASKS, hello.nonce, hello.proof.as_deref()));
         if has_key {
@@ -147,7 +147,7 @@ impl Datacenters {
     }
 
     /// Answers another server. `is_proven` is as for [`Self::admit_request`].
-    pub(crate) fn greet(&self, hello: &Hello, is_proven: bool) -> Greeting {
+    pub fn greet(&self, hello: &Hello, is_proven: bool) -> Greeting {
         Greeting {
             name: self.own.clone(),
             outcome: self.welcome(hello, is_proven),
@@ -306,7 +306,7 @@ impl Datacenters {
 
     /// Carries out `join -wan`. Unlike a source, it ends a removal, and takes the name of a silent
     /// cluster for another.
-    pub(crate) async fn join(&self, addr: SocketAddr) -> Result<(), NodeError> {
+    pub async fn join(&self, addr: SocketAddr) -> Result<(), NodeError> {
         let failed = |why: String| NodeError::Failed(format!("cannot join {why}"));
         let own = self.ready();
         let own = own.map_err(|why| failed(format!("another datacenter: {why}")))?;

@@ -74,15 +74,15 @@ const WARNINGS: [(ExchangeFailureKind, WarningCode, &str); 4] = [
 
 /// What the table needs of the agent.
 #[derive(Debug)]
-pub(crate) struct Inputs {
-    pub(crate) gossip: Gossip,
-    pub(crate) membership: Arc<Membership>,
-    pub(crate) pool: Pool,
-    pub(crate) tls: Tls,
-    pub(crate) dir: DataDir,
-    pub(crate) host: Arc<dyn Host>,
+pub struct Inputs {
+    pub gossip: Gossip,
+    pub membership: Arc<Membership>,
+    pub pool: Pool,
+    pub tls: Tls,
+    pub dir: DataDir,
+    pub host: Arc<dyn Host>,
     /// The prefix length of this server's address; see [`Trust::new`].
-    pub(crate) prefix: Option<u8>,
+    pub prefix: Option<u8>,
 }
 
 /// What another server of this cluster has answered.
@@ -112,14 +112,14 @@ struct Neighbours {
 
 /// The connections to one datacenter.
 #[derive(Debug, Clone)]
-pub(crate) struct Pools {
-    pub(crate) small: Pool,
-    pub(crate) bulk: Pool,
+pub struct Pools {
+    pub small: Pool,
+    pub bulk: Pool,
 }
 
 /// What a server knows about other datacenters.
 #[derive(Debug)]
-pub(crate) struct Datacenters {
+pub struct Datacenters {
     own: Datacenter,
     /// This server's port, as other datacenters reach it.
     addr: SocketAddr,
@@ -141,7 +141,7 @@ pub(crate) struct Datacenters {
 
 impl Datacenters {
     /// Loads the table. `rpc_addr` is the advertised address of the server port.
-    pub(crate) async fn open(
+    pub async fn open(
         config: &Config,
         rpc_addr: SocketAddr,
         inputs: Inputs,
@@ -172,12 +172,12 @@ impl Datacenters {
     }
 
     /// This server's port, as other datacenters reach it.
-    pub(crate) const fn addr(&self) -> SocketAddr {
+    pub const fn addr(&self) -> SocketAddr {
         self.addr
     }
 
     /// This server's cluster.
-    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+    pub fn cluster(&self) -> Option<ClusterId> {
         self.inputs.membership.cluster()
     }
 
@@ -187,7 +187,7 @@ impl Datacenters {
     }
 
     /// Locks the table, for work that does not change which servers are usable.
-    pub(crate) fn table<T>(&self, work: impl FnOnce(&mut Table) -> T) -> T {
+    pub fn table<T>(&self, work: impl FnOnce(&mut Table) -> T) -> T {
         work(&mut lock(&self.table))
     }
 
@@ -210,14 +210,14 @@ impl Datacenters {
     }
 
     /// Returns once a server is out of use.
-    pub(crate) async fn lost(&self, cluster: ClusterId, addr: SocketAddr) {
+    pub async fn lost(&self, cluster: ClusterId, addr: SocketAddr) {
         let mut usable = self.usable.subscribe();
         drop(usable.wait_for(|all| !all.contains(&(cluster, addr))).await);
     }
 
     /// Chooses the server for a request, as [`Table::pick`] does. A closed server learns of the
     /// datacenters from its cluster, and reaches none itself.
-    pub(crate) fn pick(&self, name: &Datacenter) -> Option<Result<SocketAddr, String>> {
+    pub fn pick(&self, name: &Datacenter) -> Option<Result<SocketAddr, String>> {
         let picked = lock(&self.table).pick(name)?;
         let closed = || Err("ports.serf_wan closes this server to other datacenters".to_owned());
         Some(if self.is_closed { closed() } else { picked })
@@ -242,7 +242,7 @@ impl Datacenters {
     }
 
     /// A live server of this cluster that has last said that it reaches a datacenter.
-    pub(crate) fn detour(&self, name: &Datacenter) -> Option<SocketAddr> {
+    pub fn detour(&self, name: &Datacenter) -> Option<SocketAddr> {
         let members = self.inputs.gossip.servers();
         let neighbours = lock(&self.neighbours);
         let reaches = |member: &Member| {
@@ -256,7 +256,7 @@ impl Datacenters {
     }
 
     /// The connections to a datacenter. They accept only its certificates.
-    pub(crate) fn pools(&self, name: &Datacenter) -> Pools {
+    pub fn pools(&self, name: &Datacenter) -> Pools {
         let mut pools = lock(&self.pools);
         let pools = pools.entry(name.clone()).or_insert_with(|| Pools {
             small: self.inputs.pool.to_datacenter(Some(name)),
@@ -293,7 +293,7 @@ impl Datacenters {
     }
 
     /// All datacenters: the own one, and then the nearest first.
-    pub(crate) fn listed(&self) -> Vec<Listed> {
+    pub fn listed(&self) -> Vec<Listed> {
         let own = Listed {
             name: self.own.clone(),
             round_trip: Some(Duration::ZERO),
@@ -304,7 +304,7 @@ impl Datacenters {
     }
 
     /// Forgets a failed server, `NODE.DATACENTER`, or removes a datacenter, `*.DATACENTER`.
-    pub(crate) async fn force_leave(&self, whole: &str) -> Result<(), NodeError> {
+    pub async fn force_leave(&self, whole: &str) -> Result<(), NodeError> {
         let unknown = || NodeError::NotFound(format!("agent: No node found with name '{whole}'"));
         let (node, name) = whole.rsplit_once('.').ok_or_else(unknown)?;
         let name: Datacenter = name.parse().map_err(|_invalid| unknown())?;
@@ -380,7 +380,7 @@ impl Datacenters {
 
     /// Probes until the agent stops. A server that knows no other datacenter asks the other servers of
     /// its cluster when it starts, and then sends nothing.
-    pub(crate) async fn run(self: Arc<Self>, warnings: Warnings) {
+    pub async fn run(self: Arc<Self>, warnings: Warnings) {
         let mut rounds = every(ROUND);
         let mut probes: FuturesUnordered<BoxFuture<'_, ()>> = FuturesUnordered::new();
         let mut names = BTreeSet::new();

@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_autojoin::bootstrap::machines::{Addresses, Claims, may_claim};
 use quorate_base::host::lock;
+use quorate_cluster::peers::other_server_ports;
 use quorate_server::protocol::call;
 use tokio::time::{sleep, timeout};
 
-use crate::peers::other_server_ports;
-use crate::server::bootstrap::{ASK_DEADLINE, BootstrapDriver};
+use crate::bootstrap::{ASK_DEADLINE, BootstrapDriver};
 
 /// How often the servers are asked again. An interface may come up, or another agent may start.
 const REFRESH: Duration = Duration::from_secs(2);
@@ -56,7 +56,7 @@ impl BootstrapDriver {
     }
 
     /// Those of `asked` that are on this server's machine, and at which no other agent listens.
-    pub(crate) async fn own_addresses(&self, asked: &Addresses) -> Addresses {
+    pub async fn own_addresses(&self, asked: &Addresses) -> Addresses {
         let advertised = self.deps.gossip.own().gossip_addr;
         let interfaces = self.deps.host.addresses();
         let mut own = asked.clone();

@@ -31,14 +31,14 @@ const WRITE_FAILURE_TTL: Duration = Duration::from_secs(15);
 
 impl BootstrapDriver {
     /// The clusters that keep this server from bootstrapping.
-    pub(crate) async fn clusters(&self) -> Vec<ClusterId> {
+    pub async fn clusters(&self) -> Vec<ClusterId> {
         let view = self.view(&*self.ledger_store.lock().await);
         view.clusters().into_keys().collect()
     }
 
     /// The error of a recent write of the bootstrap record, unless a later one succeeded. A write
     /// that hangs counts too.
-    pub(crate) fn disk_error(&self) -> Option<String> {
+    pub fn disk_error(&self) -> Option<String> {
         if self.published.sync_times.stalled() >= Some(SyncTimes::HUNG) {
             return Some(format!(
                 "a write has not finished within {:?}",
@@ -167,7 +167,7 @@ impl BootstrapDriver {
 
 /// Returns how many servers must be present before a cluster is created. The number follows from
 /// the `bootstrap` and `bootstrap_expect` settings in `role`.
-pub(crate) const fn expectation(role: &ServerRole) -> Expectation {
+pub const fn expectation(role: &ServerRole) -> Expectation {
     match (role.bootstrap, role.expect) {
         (true, _) => Expectation::Servers(1),
         (false, Some(expect)) => Expectation::Servers(expect),

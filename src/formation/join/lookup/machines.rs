@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use quorate_autojoin::bootstrap::machines::Addresses;
+use quorate_cluster::membership::evidence::{Instance, Instances};
 use quorate_directory::{Observation, Verdict};
 use quorate_providers::{Answer, Fate, Host, Notes};
-
-use crate::membership::evidence::{Instance, Instances};
 
 /// A phrase such as `is stopped`, if the machine does not run but can be started again.
 fn why_stopped(instance: &quorate_providers::Instance) -> Option<String> {

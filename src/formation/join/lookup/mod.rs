@@ -3,7 +3,7 @@
 
 pub(super) mod announce;
 mod machines;
-pub(crate) mod wan;
+pub mod wan;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
@@ -17,12 +17,11 @@ use quorate_autojoin::join::{Cost, Retry};
 use quorate_autojoin::why::Gap;
 use quorate_base::host::lock;
 use quorate_base::types::{Address, chain};
+use quorate_cluster::membership::evidence::Instances;
 use quorate_config::{DnsConfig, Mode};
 use quorate_directory::{Asker, Directory, ips, remedy, resolve_names};
 use quorate_providers::internal::{DnsError, plugins, redact};
 use quorate_providers::{Answer, Host, Kind, Notes, Query, ResolveError, Secret};
-
-use crate::membership::evidence::Instances;
 
 const OWN_NAME_REMEDY: &str = "That name is in this agent's own DNS domain, which it can answer only \
     after it has joined. Put the servers' addresses into `retry_join`, or a name that another name \
@@ -34,7 +33,7 @@ pub(crate) type HostList = BTreeSet<(Host, Option<u16>)>;
 
 /// Resolves join sources to addresses. Clones share their state.
 #[derive(Debug, Clone)]
-pub(crate) struct Lookup {
+pub struct Lookup {
     directory: Directory,
     mode: Mode,
     /// The auto-detected settings, such as a cloud region, that have already been logged. This
@@ -50,7 +49,7 @@ pub(crate) struct Lookup {
 
 /// A source of addresses to join. All but the first are entries of `retry_join` or `start_join`.
 #[derive(Debug, Clone)]
-pub(crate) enum Source {
+pub enum Source {
     /// Addresses of members from the last run.
     Remembered(Vec<SocketAddr>),
     /// An address or a DNS name.
@@ -64,38 +63,38 @@ pub(crate) enum Source {
 
 /// The addresses found by resolving one source, such as a `retry_join` entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Listed {
+pub struct Listed {
     /// The addresses, sorted and deduplicated.
-    pub(crate) addresses: Vec<SocketAddr>,
+    pub addresses: Vec<SocketAddr>,
     /// The machines that the source describes, each with all its addresses, listed or not.
-    pub(crate) machines: BTreeSet<Addresses>,
+    pub machines: BTreeSet<Addresses>,
     /// The machines of a provider that run, or may run again.
-    pub(crate) instances: Instances,
+    pub instances: Instances,
     /// Whether every part of the lookup succeeded.
-    pub(crate) is_complete: bool,
+    pub is_complete: bool,
     /// Whether a provider could not read a part of its list. A name that does not resolve is no such part.
-    pub(crate) is_partial: bool,
+    pub is_partial: bool,
     /// The lookup's partial failures, such as one DNS name that did not resolve.
-    pub(crate) gaps: Vec<Gap>,
+    pub gaps: Vec<Gap>,
     /// The listed hosts and ports before DNS resolution.
-    pub(crate) hosts: HostList,
+    pub hosts: HostList,
     /// The explanation for an empty result.
-    pub(crate) why_empty: Option<String>,
+    pub why_empty: Option<String>,
     /// The provider's remedy for a partial or empty result.
-    pub(crate) remedy: Option<String>,
+    pub remedy: Option<String>,
     /// The query that `provider=auto` ran, without secrets.
     pub(crate) auto_query: Option<String>,
 }
 
 /// A failed lookup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Unresolved {
+pub struct Unresolved {
     /// The error and its causes, on one line.
-    pub(crate) reason: String,
+    pub reason: String,
     /// The provider's remedy, if it knows the cause.
-    pub(crate) remedy: Option<String>,
+    pub remedy: Option<String>,
     /// The kind of error.
-    pub(crate) kind: Kind,
+    pub kind: Kind,
     pub(super) retry: Retry,
 }
 
@@ -121,7 +120,7 @@ impl Unresolved {
 
     /// Whether DNS reported that the name does not exist or has no address. Only such a lookup is
     /// retried soon, because the record may appear at any moment.
-    pub(crate) fn is_absent(&self) -> bool {
+    pub fn is_absent(&self) -> bool {
         self.retry == Retry::Soon
     }
 }
@@ -147,7 +146,7 @@ impl std::fmt::Display for Source {
 
 impl Source {
     /// How expensive it is to query this source.
-    pub(crate) fn cost(&self) -> Cost {
+    pub fn cost(&self) -> Cost {
         match self {
             Self::Remembered(_) | Self::Address(_) => Cost::Light,
             Self::Undescribed(..) => Cost::Call,
@@ -159,7 +158,7 @@ impl Source {
     }
 
     /// Returns this entry's `provider=...` query if the provider reads addresses from local files.
-    pub(crate) fn of_files(&self) -> Option<&Query> {
+    pub fn of_files(&self) -> Option<&Query> {
         match self {
             Self::Query(query) if !quorate_providers::folders(query).is_empty() => Some(query),
             _ => None,
@@ -168,7 +167,7 @@ impl Source {
 }
 
 impl Lookup {
-    pub(crate) fn new(directory: Directory, mode: Mode, default_port: u16) -> Self {
+    pub fn new(directory: Directory, mode: Mode, default_port: u16) -> Self {
         Self {
             directory,
             mode,
@@ -179,14 +178,14 @@ impl Lookup {
         }
     }
 
-    pub(crate) fn advertising(self, own_ip: IpAddr) -> Self {
+    pub fn advertising(self, own_ip: IpAddr) -> Self {
         Self {
             own_ip: Some(own_ip),
             ..self
         }
     }
 
-    pub(crate) fn answering(self, dns: &DnsConfig) -> Self {
+    pub fn answering(self, dns: &DnsConfig) -> Self {
         let domains = dns.alt_domain.iter().chain([&dns.domain]);
         Self {
             own_domains: domains.cloned().collect(),
@@ -227,11 +226,7 @@ impl Lookup {
     ///
     /// `agents` is the number of agents that share the cloud API's quota. More agents mean a
     /// stricter rate limit.
-    pub(crate) async fn source(
-        &self,
-        source: &Source,
-        agents: usize,
-    ) -> Result<Listed, Unresolved> {
+    pub async fn source(&self, source: &Source, agents: usize) -> Result<Listed, Unresolved> {
         match source {
             Source::Remembered(peers) => Ok(Listed::whole(peers.clone())),
             Source::Address(address) => self.address(address).await,
@@ -269,25 +264,25 @@ impl Lookup {
         (answer, list.notes.clone())
     }
 
-    pub(crate) const fn directory(&self) -> &Directory {
+    pub const fn directory(&self) -> &Directory {
         &self.directory
     }
 
     /// Lets the next lookup of a source that calls an API return the last answer, if that was one.
-    pub(crate) fn reuse(&self, source: &Source, age_max: Duration) {
+    pub fn reuse(&self, source: &Source, age_max: Duration) {
         if let (Source::Query(query), Cost::Call) = (source, source.cost()) {
             self.directory.reuse(query, age_max);
         }
     }
 
     /// The hosts and ports that a query lists, without DNS resolution; `None` on error.
-    pub(crate) async fn hosts(&self, query: &Query) -> Option<HostList> {
+    pub async fn hosts(&self, query: &Query) -> Option<HostList> {
         let (answer, _) = self.answer(query, 1).await;
         Some(hosts(&answer.ok()?))
     }
 
     /// Resolves one configured IP address or DNS name to socket addresses.
-    pub(crate) async fn address(&self, address: &Address) -> Result<Listed, Unresolved> {
+    pub async fn address(&self, address: &Address) -> Result<Listed, Unresolved> {
         let port = address.port().unwrap_or(self.default_port);
         if let Some(addr) = address.to_socket_addr(port) {
             return Ok(Listed::whole(vec![addr]));

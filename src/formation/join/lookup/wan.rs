@@ -11,13 +11,13 @@ use quorate_api::warnings::Warnings;
 use quorate_autojoin::join::SourceId;
 use quorate_base::host::{lock, sleep_to_tick};
 use quorate_base::types::{ExponentialBackoff, Warning, WarningCode, short_list};
+use quorate_cluster::peers::datacenters::Datacenters;
 use quorate_config::Config;
 use tokio::time::sleep;
 
 use super::{Listed, Lookup, Source};
 use crate::join::files::Files;
 use crate::join::{Sources, work};
-use crate::peers::datacenters::Datacenters;
 
 /// The first pause while a datacenter is silent. The table needs a second to try new addresses.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
@@ -133,7 +133,7 @@ impl WanLookup {
 }
 
 /// Replaces the port of Consul's WAN gossip by the server port.
-pub(crate) fn server_port(addr: SocketAddr, alias: Option<u16>, port: u16) -> SocketAddr {
+pub fn server_port(addr: SocketAddr, alias: Option<u16>, port: u16) -> SocketAddr {
     if alias == Some(addr.port()) {
         SocketAddr::new(addr.ip(), port)
     } else {

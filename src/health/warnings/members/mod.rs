@@ -10,14 +10,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use quorate_api::warnings::{PROBE_INTERVAL, TICK};
-use quorate_base::host::every;
+use quorate_api::warnings::{PROBE_INTERVAL, TICK, Warnings};
+use quorate_base::host::{Host, every};
 use quorate_base::types::{Member, MemberStatus, NodeId, Warning, WarningCode};
+use quorate_cluster::Cluster;
 use quorate_gossip::Roster;
 use tokio::time::{Instant, timeout};
 
 use self::restarts::Restarts;
-use crate::components::Components;
 
 /// Allows for one lost SYN.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,15 +43,14 @@ impl Attempts {
 }
 
 /// Runs until the agent stops. Returns at once on a client.
-pub(super) async fn run(components: &Components) {
+pub(super) async fn run(cluster: &Cluster, host: &dyn Host, warnings: &Warnings) {
     let mut tick = every(TICK);
-    let warnings = &components.why.warnings;
-    let own = components.gossip.own().node_id;
+    let own = cluster.gossip.own().node_id;
     let (mut members, mut open) = (Roster::default(), BTreeMap::new());
     let mut restarts = Restarts::default();
-    while components.is_server() {
+    while cluster.is_server() {
         tick.tick().await;
-        let before = std::mem::replace(&mut members, components.gossip.roster());
+        let before = std::mem::replace(&mut members, cluster.gossip.roster());
         add_new(&mut open, &before, &members);
         for (old, new) in members.changes_since(&before) {
             if let Some((old, new)) = old.zip(new)
@@ -61,7 +60,7 @@ pub(super) async fn run(components: &Components) {
             }
         }
         // Every server counts, so that a new leader knows the loop too.
-        let leads = components.raft_view.borrow().is_leader;
+        let leads = cluster.raft_view.borrow().is_leader;
         warnings.set(
             WarningCode::RestartLoop,
             restarts.warning().filter(|_| leads),
@@ -74,7 +73,7 @@ pub(super) async fn run(components: &Components) {
             .filter_map(|(id, _)| Some((*id, alive(id)?.info.gossip_addr)))
             .collect();
         let attempts = stream::iter(due).map(|(id, addr)| async move {
-            let connected = timeout(TIMEOUT, components.host.connect(addr)).await;
+            let connected = timeout(TIMEOUT, host.connect(addr)).await;
             (id, matches!(connected, Ok(Ok(_))))
         });
         for (id, is_reached) in attempts.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {

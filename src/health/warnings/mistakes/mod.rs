@@ -1,39 +1,44 @@
 //! Warns of mistakes in the settings that show in the member list, in refused joins or in
 //! certificates.
 
-pub(crate) mod risks;
+pub mod risks;
 pub(super) mod versions;
 
 use std::net::SocketAddr;
 
 use quorate_backup::recovery::has_caught_up;
-use quorate_base::datadir::Reset;
+use quorate_base::datadir::{DataDir, Reset};
+use quorate_base::host::Host;
+use quorate_base::tls::Tls;
 use quorate_base::types::{Announcement, ClusterId, MemberStatus, Reason, Warning, short_list};
+use quorate_cluster::Cluster;
+use quorate_cluster::membership::conflicts::{FRESH, TLS_FRESH};
+use quorate_config::Config;
+use quorate_formation::FormationStatus;
 use quorate_gossip::members::alive_servers;
 use quorate_gossip::{ConflictKind, PeerIdentity, Roster, SeenConflict};
+use quorate_recovery::RecoveryStatus;
 
 use super::issuer;
-use crate::components::Components;
-use crate::membership::conflicts::{FRESH, TLS_FRESH};
 
 const RECOVER: &str = "quorate operator raft recover";
 const TWO_CLUSTERS: &str =
     "If two clusters are intended, give each its own tag or list in `retry_join`.";
 
 /// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
-pub(super) fn held_clients(components: &Components) -> Option<Warning> {
-    components.server.as_ref()?;
-    let old = components.membership.predecessors().held();
-    let old = old.filter(|_| !components.backups.is_successor())?;
+pub(super) fn held_clients(cluster: &Cluster, recovery: &RecoveryStatus) -> Option<Warning> {
+    cluster.local()?;
+    let old = cluster.membership.predecessors().held();
+    let old = old.filter(|_| !recovery.state.is_successor)?;
     Some(Warning::new(
         format!("the clients of cluster {old}, and other datacenters, cannot use this cluster yet"),
         format!("If the file's restore has failed, repeat `{RECOVER} -from=FILE` here."),
     ))
 }
 
-pub(super) fn same_address(components: &Components) -> Option<Warning> {
-    let (node_id, at) = components.gossip.same_address()?;
-    let (own, members) = (components.gossip.own(), components.gossip.roster());
+pub(super) fn same_address(cluster: &Cluster) -> Option<Warning> {
+    let (node_id, at) = cluster.gossip.same_address()?;
+    let (own, members) = (cluster.gossip.own(), cluster.gossip.roster());
     let other = &members.get(node_id)?.info;
     let (name, addr) = (&own.name, own.gossip_addr);
     (at.elapsed() < FRESH && other.gossip_addr == addr).then(|| {
@@ -48,25 +53,34 @@ pub(super) fn same_address(components: &Components) -> Option<Warning> {
     })
 }
 
-pub(super) fn other_cluster(components: &Components) -> Option<Warning> {
-    let (own, members) = (components.gossip.own(), components.gossip.roster());
-    met_in_gossip(components, &own, &members)
-        .or_else(|| other_datacenter(components, &own, &members))
-        .or_else(|| enrolling_stranger(components))
+pub(super) fn other_cluster(
+    cluster: &Cluster,
+    formation: &FormationStatus,
+    recovery: &RecoveryStatus,
+    dir: &DataDir,
+) -> Option<Warning> {
+    let (own, members) = (cluster.gossip.own(), cluster.gossip.roster());
+    met_in_gossip(cluster, formation, recovery, &own, &members)
+        .or_else(|| other_datacenter(formation, dir, &own, &members))
+        .or_else(|| enrolling_stranger(cluster))
 }
 
 /// An agent of another cluster that was met recently, or that a join source still leads to.
-fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) -> Option<Warning> {
+fn met_in_gossip(
+    cluster: &Cluster,
+    formation: &FormationStatus,
+    recovery: &RecoveryStatus,
+    own: &Announcement,
+    members: &Roster,
+) -> Option<Warning> {
     // `restore-waiting` has the advice for a disk that may be outdated.
-    let ours = own
-        .cluster
-        .filter(|_| !components.backups.may_be_replaced())?;
-    let sources = components.why.sources();
+    let ours = own.cluster.filter(|_| !recovery.state.may_be_replaced())?;
+    let sources = formation.shown_sources();
     let is_listed = |addr: SocketAddr| {
         let mut refused = sources.iter().flat_map(|source| &source.refused);
         refused.any(|it| it.reason == Reason::ClusterConflict && it.address == addr.to_string())
     };
-    let predecessors = components.membership.predecessors();
+    let predecessors = cluster.membership.predecessors();
     // After each restore, the clients of the replaced cluster meet the servers before they follow. A join
     // source usually lists servers, and their refusals do not show their role.
     let will_follow = |theirs: &PeerIdentity| {
@@ -82,7 +96,7 @@ fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) 
             && !has_live_member_at(members, addr)
             && !will_follow(&seen.conflict.theirs)
     };
-    let seen = components.gossip.conflicts().borrow().clone();
+    let seen = cluster.gossip.conflicts().borrow().clone();
     // The oldest, so that the line stays the same while several agents retry.
     let other = &seen
         .iter()
@@ -98,7 +112,7 @@ fn met_in_gossip(components: &Components, own: &Announcement, members: &Roster) 
     let advice = match own.server() {
         Some(role) => {
             let may_start_alone = role.bootstrap || role.expect == Some(1);
-            advice_for_server(components, ours, theirs, may_start_alone)
+            advice_for_server(cluster, ours, theirs, may_start_alone)
         }
         None => advice_for_client(ours, theirs),
     };
@@ -120,13 +134,13 @@ fn advice_for_client(ours: ClusterId, theirs: ClusterId) -> String {
 }
 
 fn advice_for_server(
-    components: &Components,
+    cluster: &Cluster,
     ours: ClusterId,
     theirs: ClusterId,
     may_start_alone: bool,
 ) -> String {
     let elsewhere = Reset::ELSEWHERE;
-    let predecessors = components.membership.predecessors();
+    let predecessors = cluster.membership.predecessors();
     match predecessors.clients_follow(theirs) {
         Some(true) => format!(
             "This cluster is already named as its successor, so its clients follow, and this warning \
@@ -140,7 +154,7 @@ fn advice_for_server(
              other lacks. If these servers have restored an old copy of the store, give all of them \
              the right backup.url. Then run `{RECOVER}` here."
         ),
-        None if components.membership.strays.contains(&theirs) => format!(
+        None if cluster.membership.strays.contains(&theirs) => format!(
             "The store does not know that cluster, so its clients stay out. Correct their `retry_join`, \
              or let them in with `{RECOVER}` here. If it had the newer data, correct backup.url."
         ),
@@ -161,12 +175,13 @@ fn advice_for_server(
 /// A server's join source leads to another datacenter. Enough servers with the same wrong
 /// `datacenter` form a cluster and are ready, so the reason `wrong-datacenter` no longer shows.
 fn other_datacenter(
-    components: &Components,
+    formation: &FormationStatus,
+    dir: &DataDir,
     own: &Announcement,
     members: &Roster,
 ) -> Option<Warning> {
     own.server().and(own.cluster)?;
-    let sources = components.why.sources();
+    let sources = formation.shown_sources();
     let mut refusals = sources.iter().flat_map(|source| &source.refused);
     let refusal = refusals.find(|refusal| {
         refusal.reason == Reason::WrongDatacenter
@@ -183,7 +198,7 @@ fn other_datacenter(
              link them with `retry_join_wan`. If {name} belongs in the other one, its servers have \
              formed a cluster by mistake: stop them, correct `datacenter`, run {} on each, \
              and start them. Otherwise correct `datacenter` at {}.",
-            components.dir.reset_advice().command(),
+            dir.reset_advice().command(),
             refusal.address
         ),
     ))
@@ -195,11 +210,11 @@ fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
         .any(|member| member.info.gossip_addr == addr && member.status == MemberStatus::Alive)
 }
 
-fn enrolling_stranger(components: &Components) -> Option<Warning> {
-    let theirs = issuer(components)?.other_cluster(FRESH)?;
-    let advice = match components.membership.cluster() {
+fn enrolling_stranger(cluster: &Cluster) -> Option<Warning> {
+    let theirs = issuer(cluster)?.other_cluster(FRESH)?;
+    let advice = match cluster.membership.cluster() {
         Some(ours) if has_caught_up(theirs, ours) => {
-            advice_for_server(components, ours, theirs, false)
+            advice_for_server(cluster, ours, theirs, false)
         }
         _ => format!(
             "If this cluster replaces that one, run `{RECOVER}` here. Otherwise correct that \
@@ -212,8 +227,8 @@ fn enrolling_stranger(components: &Components) -> Option<Warning> {
     ))
 }
 
-pub(super) fn several_bootstrap(components: &Components) -> Option<Warning> {
-    let members = components.gossip.servers();
+pub(super) fn several_bootstrap(cluster: &Cluster) -> Option<Warning> {
+    let members = cluster.gossip.servers();
     let alone = alive_servers(&members).filter(|(_, role)| role.bootstrap);
     let names: Vec<_> = alone.map(|(member, _)| &member.info.name).collect();
     (names.len() > 1).then(|| {
@@ -229,13 +244,13 @@ pub(super) fn several_bootstrap(components: &Components) -> Option<Warning> {
 }
 
 /// The other server still gossips, but cannot report. Without a leader, readiness names the fault.
-pub(super) fn server_tls_mismatch(components: &Components) -> Option<Warning> {
-    components.raft_view.borrow().leader?;
-    let servers = components.gossip.servers();
-    let failures = components.tls.troubles(TLS_FRESH);
+pub(super) fn server_tls_mismatch(cluster: &Cluster, tls: &Tls) -> Option<Warning> {
+    cluster.raft_view.borrow().leader?;
+    let servers = cluster.gossip.servers();
+    let failures = tls.troubles(TLS_FRESH);
     alive_servers(&servers).find_map(|(member, role)| {
         let failure = failures.iter().find(|it| {
-            !it.is_caller && it.addr == role.rpc_addr && components.tls.is_mismatch(&it.fault)
+            !it.is_caller && it.addr == role.rpc_addr && tls.is_mismatch(&it.fault)
         })?;
         let name = &member.info.name;
         Some(Warning::new(
@@ -249,9 +264,9 @@ pub(super) fn server_tls_mismatch(components: &Components) -> Option<Warning> {
 }
 
 /// TLS that is introduced only halfway.
-pub(super) fn unencrypted(components: &Components) -> Option<Warning> {
-    let name = &components.config.node_name;
-    (components.tls.takes_tls() && !components.tls.dials_tls()).then(|| {
+pub(super) fn unencrypted(config: &Config, tls: &Tls) -> Option<Warning> {
+    let name = &config.node_name;
+    (tls.takes_tls() && !tls.dials_tls()).then(|| {
         Warning::new(
             format!("{name} has a certificate, but connects to servers without TLS"),
             format!(
@@ -264,9 +279,9 @@ pub(super) fn unencrypted(components: &Components) -> Option<Warning> {
 /// Every secret file leaves its management token in the data, and a rotated file remembers its earlier
 /// tokens. So any further one is that of an unrelated file. It is not deleted, because that file may
 /// be the right one.
-pub(super) fn other_secret_file(components: &Components) -> Option<Warning> {
-    let file = components.tls.secret()?;
-    let state = components.raft()?.shared_state();
+pub(super) fn other_secret_file(cluster: &Cluster, tls: &Tls) -> Option<Warning> {
+    let file = tls.secret()?;
+    let state = cluster.raft()?.shared_state();
     let acls = state.acls();
     let known: Vec<_> = file
         .backup_secrets()
@@ -286,26 +301,31 @@ pub(super) fn other_secret_file(components: &Components) -> Option<Warning> {
 }
 
 /// The advice is for a planned change of the CA, so it does not fit an unrelated secret file.
-pub(super) fn lacking_ca(components: &Components) -> Option<Warning> {
+pub(super) fn lacking_ca(cluster: &Cluster, tls: &Tls) -> Option<Warning> {
     let warning = Warning::naming(
         "enrolled nodes lack a CA that this server trusts:",
-        issuer(components)?.nodes_lacking(),
+        issuer(cluster)?.nodes_lacking(),
         "The rotation waits for these nodes. They get the CA once the leader has it; if they \
          do not, `quorate info -why` on them says why. `quorate secure-join status` also \
          shows the nodes that do not run.",
     );
-    warning.filter(|_| other_secret_file(components).is_none())
+    warning.filter(|_| other_secret_file(cluster, tls).is_none())
 }
 
-pub(super) fn expiring(components: &Components) -> Option<Warning> {
-    let all = [&components.tls, components.settings.https()];
-    let now = components.host.now_ms();
+pub(super) fn expiring(
+    config: &Config,
+    tls: &Tls,
+    https: &Tls,
+    host: &dyn Host,
+) -> Option<Warning> {
+    let all = [tls, https];
+    let now = host.now_ms();
     let own = all.iter().find_map(|tls| tls.expiry()?.warning(now));
     let ca = all.iter().find_map(|tls| tls.ca_expiry()?.warning(now));
     let renew = format!(
         "Renew the certificate of {}, and reload it (`systemctl reload quorate`). An agent that has \
          enrolled renews by itself, and logs why it cannot.",
-        components.config.node_name
+        config.node_name
     );
     let replace = "Replace the CA as the manual's page on TLS describes, and remove the old one from \
                    `ca_file`. A secret file gets a new CA from `quorate secure-join rotate`. \

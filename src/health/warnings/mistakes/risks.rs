@@ -4,20 +4,20 @@ use std::path::Path;
 
 use quorate_base::acl::{ApiCaller, DefaultPolicy};
 use quorate_base::types::Warning;
-
-use crate::components::Components;
+use quorate_cluster::Cluster;
+use quorate_config::Config;
 
 /// `volatile` is the result of [`volatile_data`], which does not change while the agent runs.
-pub(crate) fn note(components: &Components, volatile: Option<&Warning>) -> Option<Warning> {
+pub fn note(cluster: &Cluster, config: &Config, volatile: Option<&Warning>) -> Option<Warning> {
     Warning::joined([
-        anonymous_writes(components),
+        anonymous_writes(cluster, config),
         volatile.cloned(),
-        surplus_voters(components),
+        surplus_voters(cluster, config),
     ])
 }
 
 /// Whether a server's data directory, or the folder in which it will be, is in memory. Blocks.
-pub(crate) fn volatile_data(dir: &Path) -> Option<Warning> {
+pub fn volatile_data(dir: &Path) -> Option<Warning> {
     is_in_memory(dir).then(|| {
         Warning::new(
             format!(
@@ -44,9 +44,9 @@ const fn is_in_memory(_dir: &Path) -> bool {
     false
 }
 
-fn anonymous_writes(components: &Components) -> Option<Warning> {
-    let denies = components.config.acl.default_policy() == Some(DefaultPolicy::Deny);
-    let local = components
+fn anonymous_writes(cluster: &Cluster, config: &Config) -> Option<Warning> {
+    let denies = config.acl.default_policy() == Some(DefaultPolicy::Deny);
+    let local = cluster
         .local()
         .filter(|local| denies && local.is_leader())?;
     let rights = local.guard().stored_rights(&ApiCaller::default()).ok()?;
@@ -59,9 +59,9 @@ fn anonymous_writes(components: &Components) -> Option<Warning> {
     })
 }
 
-fn surplus_voters(components: &Components) -> Option<Warning> {
-    let status = components.raft()?.status();
-    let expected = usize::try_from(components.config.bootstrap_expect?).ok()?;
+fn surplus_voters(cluster: &Cluster, config: &Config) -> Option<Warning> {
+    let status = cluster.raft()?.status();
+    let expected = usize::try_from(config.bootstrap_expect?).ok()?;
     let voters = status.voters().count();
     (status.is_leader() && voters > expected).then(|| {
         Warning::new(

@@ -2,23 +2,22 @@
 //! that rule, so their own messages may not tell the cause.
 
 use quorate_base::types::{Announcement, Member, Warning, short_list};
+use quorate_cluster::Cluster;
 use quorate_server::protocol::cluster_version::Versions;
 use quorate_server::protocol::upgrade::{OLDEST, is_before};
 use quorate_state::Version;
 
-use crate::components::Components;
-
-pub(crate) fn too_old(components: &Components) -> Option<Warning> {
-    Warning::joined([old_servers(components), old_agents(components)])
+pub(crate) fn too_old(cluster: &Cluster) -> Option<Warning> {
+    Warning::joined([old_servers(cluster), old_agents(cluster)])
 }
 
 /// The servers of this datacenter.
-fn old_servers(components: &Components) -> Option<Warning> {
-    let versions = components
+fn old_servers(cluster: &Cluster) -> Option<Warning> {
+    let versions = cluster
         .raft()
-        .map(|raft| Versions::observe(raft, &components.gossip));
+        .map(|raft| Versions::observe(raft, &cluster.gossip));
     let required = versions.map_or(OLDEST, |versions| versions.required());
-    servers_warning(required, &components.gossip.servers())
+    servers_warning(required, &cluster.gossip.servers())
 }
 
 fn servers_warning(required: Version, servers: &[Member]) -> Option<Warning> {
@@ -37,13 +36,13 @@ fn servers_warning(required: Version, servers: &[Member]) -> Option<Warning> {
 }
 
 /// On a server, the clients and the servers of linked datacenters.
-fn old_agents(components: &Components) -> Option<Warning> {
-    components.server.as_ref()?;
-    let roster = components.gossip.roster();
+fn old_agents(cluster: &Cluster) -> Option<Warning> {
+    cluster.local()?;
+    let roster = cluster.gossip.roster();
     let clients = roster
         .iter()
         .filter(|member| member.info.server().is_none());
-    let linked = components.router.linked();
+    let linked = cluster.router.linked();
     let servers = linked.iter().flat_map(|datacenter| &datacenter.servers);
     agents_warning(clients, servers)
 }

@@ -11,10 +11,11 @@ use std::time::Duration;
 use quorate_api::fleet::{NodeReport, REPORT_INTERVAL};
 use quorate_base::log::debug;
 use quorate_base::types::WarningCode;
+use quorate_cluster::Cluster;
 use quorate_server::protocol::call;
 use tokio::time::Instant;
 
-use crate::components::Components;
+use super::Reporter;
 
 /// As many nodes as can enrol. The longest pause is the interval of such a fleet, about 8 minutes.
 const FLEET_MAX: usize = 50_000;
@@ -34,8 +35,8 @@ pub(super) struct Attempts {
 
 impl Attempts {
     /// An outage cuts off all clients at once, so the first attempt comes at a random time.
-    pub(super) fn new(components: &Components) -> Self {
-        let interval = REPORT_INTERVAL.at(components.gossip.roster().len());
+    pub(super) fn new(cluster: &Cluster) -> Self {
+        let interval = REPORT_INTERVAL.at(cluster.gossip.roster().len());
         Self {
             due: Instant::now() + interval.mul_f64(rand::random()),
             failures: 0,
@@ -43,26 +44,25 @@ impl Attempts {
         }
     }
 
-    pub(super) async fn send_if_due(&mut self, components: &Components, report: NodeReport) {
+    pub(super) async fn send_if_due(&mut self, reporter: &Reporter, report: NodeReport) {
         // Without a certificate the servers would refuse the call, and the client would then blame TLS.
-        let joiner = components.joiner.as_ref();
-        let lacks_certificate = joiner.is_some_and(|joiner| !joiner.stored.is_enrolled());
+        let lacks_certificate = reporter.credentials.status().lacks_certificate;
         if lacks_certificate || Instant::now() < self.due {
             return;
         }
-        let servers = server_ports(components);
+        let servers = server_ports(reporter);
         let at = usize::from(self.turn).checked_rem(servers.len());
         let Some(server) = at.and_then(|at| servers.get(at)) else {
             return;
         };
-        if send(components, report, *server).await {
+        if send(reporter, report, *server).await {
             self.failures = 0;
         } else {
             debug!(target: "agent", addr = %server, "no server has taken this client's reason");
             self.failures = self.failures.saturating_add(1);
             self.turn = self.turn.wrapping_add(1);
         }
-        let pause = pause(components.gossip.roster().len(), self.failures);
+        let pause = pause(reporter.cluster.gossip.roster().len(), self.failures);
         self.due = Instant::now() + pause.mul_f64(rand::random_range(0.9..=1.0));
     }
 }
@@ -74,27 +74,27 @@ fn pause(members: usize, failures: u32) -> Duration {
 }
 
 /// The servers that gossip has known, or else the machines that the join sources list.
-fn server_ports(components: &Components) -> Vec<SocketAddr> {
-    let members = components.gossip.servers();
+fn server_ports(reporter: &Reporter) -> Vec<SocketAddr> {
+    let members = reporter.cluster.gossip.servers();
     let roles = members.iter().filter_map(|member| member.info.server());
     let known: Vec<SocketAddr> = roles.map(|role| role.rpc_addr).collect();
     if !known.is_empty() {
         return known;
     }
-    let evidence = components.evidence.borrow();
-    let at_server_port = |addr: &SocketAddr| (addr.ip(), components.config.ports.server).into();
+    let evidence = reporter.cluster.evidence.borrow();
+    let at_server_port = |addr: &SocketAddr| (addr.ip(), reporter.server_port).into();
     evidence.listed.iter().map(at_server_port).collect()
 }
 
 /// Uses a connection of its own, which ends with the report.
-async fn send(components: &Components, report: NodeReport, server: SocketAddr) -> bool {
-    let warnings = components.why.warnings.now();
+async fn send(reporter: &Reporter, report: NodeReport, server: SocketAddr) -> bool {
+    let warnings = reporter.why.warnings.now();
     let host = if warnings.contains_key(&WarningCode::AddressGone) {
-        &components.unbound_host
+        &reporter.unbound_host
     } else {
-        &components.host
+        &reporter.host
     };
-    let pool = components.router.pool().through(Arc::clone(host));
+    let pool = reporter.cluster.router.pool().through(Arc::clone(host));
     let call = call::report(report.bounded());
     call.send(&pool, server, TIMEOUT).await.is_ok()
 }

@@ -9,12 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::fleet::{NodeReport, REPORT_INTERVAL};
-use quorate_base::host::sleep_to_tick;
+use quorate_base::host::{Host, sleep_to_tick};
 use quorate_base::types::{FleetInterval, ListedWarning, Reason, WarningCode};
+use quorate_cluster::Cluster;
+use quorate_credentials::Credentials;
 use quorate_server::protocol::call;
 use tokio::time::Instant;
 
-use crate::components::Components;
 use crate::status::Why;
 
 /// The pause between two attempts to report a change.
@@ -27,66 +28,82 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// An agent that is not ready for a shorter time is only starting, or waiting for an election.
 const NOT_READY_FOR: Duration = Duration::from_secs(10);
 
-/// Runs until the agent stops.
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(components: Arc<Components>) {
-    let (mut delivered, mut cut_off) = (None, None);
-    let (mut ready_at, mut repeat_at) = (Instant::now(), Instant::now());
-    loop {
-        let fleet = if components.is_server() {
-            1
-        } else {
-            components.peers.fleet()
-        };
-        let jitter = rand::random_range(0.5..1.0);
-        sleep_to_tick(CHANGE_INTERVAL.at(fleet).mul_f64(jitter)).await;
-        let is_ready = components.why.readiness().reason == Reason::Ready;
-        if is_ready {
-            ready_at = Instant::now();
-        }
-        let is_stuck = ready_at.elapsed() >= NOT_READY_FOR;
-        if !is_ready && !is_stuck && delivered.is_none() {
-            continue;
-        }
-        let own = components.gossip.own();
-        let report = NodeReport {
-            node_id: own.node_id,
-            name: own.name,
-            generation: own.generation,
-            warnings: listed(&components.why, is_stuck),
-        };
-        // Only a server knows the leader. A new one learns a client's report when that is repeated.
-        let current = Some((report.clone(), components.raft_view.borrow().leader));
-        let is_cut_off = !components.is_server() && is_stuck && report.is_cut_off();
-        cut_off.take_if(|_| !is_cut_off);
-        if current == delivered && Instant::now() < repeat_at {
-            continue;
-        }
-        if Box::pin(send(&components, report.clone())).await {
-            delivered = current;
-            repeat_at = Instant::now() + REPORT_INTERVAL.at(fleet);
-        } else if is_cut_off {
-            let attempts = cut_off.get_or_insert_with(|| cut_off::Attempts::new(&components));
-            Box::pin(attempts.send_if_due(&components, report)).await;
+/// The task that sends the reports.
+pub(crate) struct Reporter {
+    pub(crate) cluster: Cluster,
+    pub(crate) credentials: Credentials,
+    pub(crate) why: Why,
+    /// The port at which a listed machine may be a server.
+    pub(crate) server_port: u16,
+    pub(crate) host: Arc<dyn Host>,
+    /// The same machine, whose connections need not leave from `bind_addr`.
+    pub(crate) unbound_host: Arc<dyn Host>,
+}
+
+impl Reporter {
+    /// Runs until the agent stops.
+    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+    pub(crate) async fn run(self) {
+        let mut delivered = None;
+        let mut cut_off = None;
+        let mut ready_at = Instant::now();
+        let mut repeat_at = Instant::now();
+        loop {
+            let fleet = if self.cluster.is_server() {
+                1
+            } else {
+                self.cluster.peers.fleet()
+            };
+            let jitter = rand::random_range(0.5..1.0);
+            sleep_to_tick(CHANGE_INTERVAL.at(fleet).mul_f64(jitter)).await;
+            let is_ready = self.why.readiness().reason == Reason::Ready;
+            if is_ready {
+                ready_at = Instant::now();
+            }
+            let is_stuck = ready_at.elapsed() >= NOT_READY_FOR;
+            if !is_ready && !is_stuck && delivered.is_none() {
+                continue;
+            }
+            let own = self.cluster.gossip.own();
+            let report = NodeReport {
+                node_id: own.node_id,
+                name: own.name,
+                generation: own.generation,
+                warnings: listed(&self.why, is_stuck),
+            };
+            // Only a server knows the leader. A new one learns a client's report when that is repeated.
+            let current = Some((report.clone(), self.cluster.raft_view.borrow().leader));
+            let is_cut_off = !self.cluster.is_server() && is_stuck && report.is_cut_off();
+            cut_off.take_if(|_| !is_cut_off);
+            if current == delivered && Instant::now() < repeat_at {
+                continue;
+            }
+            if Box::pin(send(&self.cluster, report.clone())).await {
+                delivered = current;
+                repeat_at = Instant::now() + REPORT_INTERVAL.at(fleet);
+            } else if is_cut_off {
+                let attempts = cut_off.get_or_insert_with(|| cut_off::Attempts::new(&self.cluster));
+                Box::pin(attempts.send_if_due(&self, report)).await;
+            }
         }
     }
 }
 
-async fn send(components: &Components, report: NodeReport) -> bool {
-    let is_worth_trying = match components.local() {
+async fn send(cluster: &Cluster, report: NodeReport) -> bool {
+    let is_worth_trying = match cluster.local() {
         Some(local) if local.leader().is_some() => return local.deliver_report(report).await,
         // There may be a leader that cannot reach this server.
-        Some(_) => !report.warnings.is_empty() && components.membership.cluster().is_some(),
+        Some(_) => !report.warnings.is_empty() && cluster.membership.cluster().is_some(),
         None => {
-            matches!(&*components.peers.reason().borrow(), Some(Ok(server)) if server.has_leader())
+            matches!(&*cluster.peers.reason().borrow(), Some(Ok(server)) if server.has_leader())
         }
     };
-    let preferred = components.peers.table(|table, _| table.servers().next());
+    let preferred = cluster.peers.table(|table, _| table.servers().next());
     let Some(server) = preferred.filter(|_| is_worth_trying) else {
         return false;
     };
     let call = call::report(report.bounded());
-    call.send(components.router.pool(), server.addr, TIMEOUT)
+    call.send(cluster.router.pool(), server.addr, TIMEOUT)
         .await
         .is_ok()
 }

@@ -7,17 +7,15 @@ use std::time::Duration;
 
 use quorate_base::host::lock;
 use quorate_base::types::Warning;
-use quorate_raft::Raft;
 use quorate_server::serve::backups::Stores;
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::super::advice::NEEDS_OPERATOR;
-use super::super::observe::READ_INTERVAL;
 use super::Witness;
 use super::leftovers::Leftovers;
-use crate::components::Components;
-use crate::membership::evidence::Evidence;
+use crate::restore::advice::NEEDS_OPERATOR;
+use crate::restore::at_bootstrap::RestoreInputs;
+use crate::restore::observe::READ_INTERVAL;
+use crate::server::ServerRecovery;
 
 /// A restore outlasts a machine that boots or shuts down, and a passing error of the cloud. Those take
 /// less than this.
@@ -25,17 +23,13 @@ const PASSING: Duration = Duration::from_mins(2);
 
 /// Runs until the agent stops, or returns at once if the settings rule an automatic restore out.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn forecast(
-    components: &Components,
-    stores: &Stores,
-    raft: &Raft,
-    evidence: &watch::Receiver<Evidence>,
-) {
-    let backups = &components.backups;
-    if !backups.obeys_store || !components.config.cloud.enabled {
+pub(crate) async fn forecast(recovery: &ServerRecovery, inputs: &RestoreInputs, stores: &Stores) {
+    let raft = &recovery.raft;
+    let backups = &recovery.backups;
+    if !backups.obeys_store || !recovery.config.cloud.enabled {
         return;
     }
-    let witness = Witness::new(components, stores, evidence.clone());
+    let witness = Witness::new(recovery, inputs, stores);
     let (mut silent_since, mut failing_since) = (BTreeMap::new(), None::<Instant>);
     loop {
         sleep(READ_INTERVAL).await;

@@ -63,7 +63,7 @@ impl Witness<'_> {
         };
         let mut machines = Vec::new();
         for query in &self.stores.queries {
-            let list = self.components.directory.new_list(query).await;
+            let list = self.inputs.directory.new_list(query).await;
             if let Some(error) = list.error() {
                 return Err(format!(
                     "retry_join cannot list all machines: {}",
@@ -82,7 +82,7 @@ impl Witness<'_> {
                 && member.status == MemberStatus::Failed
                 && role.is_some_and(|role| listed.iter().all(|known| known.raft_id != role.raft_id))
         };
-        let members = self.components.gossip.servers();
+        let members = self.recovery.cluster.gossip.servers();
         let unlisted = members.iter().filter(is_unlisted);
         Ok(Leftovers {
             members: unlisted
@@ -94,7 +94,8 @@ impl Witness<'_> {
 
     /// The addresses at which an agent answers. One that has left or failed was once reached too.
     pub(super) fn answering(&self) -> BTreeSet<IpAddr> {
-        let (members, evidence) = (self.components.gossip.members(), self.evidence.borrow());
+        let members = self.recovery.cluster.gossip.members();
+        let evidence = self.recovery.cluster.evidence.borrow();
         let mut known: BTreeSet<_> = evidence.reached.iter().map(SocketAddr::ip).collect();
         let (alive, gone): (Vec<_>, Vec<_>) = members
             .iter()

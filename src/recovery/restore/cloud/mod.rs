@@ -17,41 +17,40 @@ use quorate_base::types::{chain, short_list};
 use quorate_directory::{CONFIRMATION, Verdict};
 use quorate_providers::MachineId;
 use quorate_server::serve::backups::Stores;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::components::Components;
-use crate::membership::evidence::Evidence;
+use super::at_bootstrap::RestoreInputs;
+use crate::server::ServerRecovery;
 
 /// No cloud denies a machine that has existed for this long.
 pub(super) const NEW_MACHINE_TIME: Duration = Duration::from_mins(5);
 
 /// Asks the cloud about the servers of a cluster.
 pub(super) struct Witness<'a> {
-    components: &'a Components,
+    recovery: &'a ServerRecovery,
+    inputs: &'a RestoreInputs,
     stores: &'a Stores,
-    evidence: watch::Receiver<Evidence>,
     /// The servers that were all gone in each round since that time.
     gone: Option<(Vec<Server>, Instant)>,
 }
 
 impl<'a> Witness<'a> {
     pub(super) fn new(
-        components: &'a Components,
+        recovery: &'a ServerRecovery,
+        inputs: &'a RestoreInputs,
         stores: &'a Stores,
-        evidence: watch::Receiver<Evidence>,
     ) -> Self {
         Self {
-            components,
+            recovery,
+            inputs,
             stores,
-            evidence,
             gone: None,
         }
     }
 
     pub(super) fn forget(&mut self) {
         self.gone = None;
-        lock(&self.components.backups.existing_machines).clear();
+        lock(&self.recovery.backups.existing_machines).clear();
     }
 
     /// Asks about these `servers` of the manifest's cluster, no more often than the cloud allows.
@@ -62,7 +61,7 @@ impl<'a> Witness<'a> {
             Ok(answer) => answer,
             Err(why) => return CloudReport::Unknown(why),
         };
-        lock(&self.components.backups.existing_machines).clone_from(&existing);
+        lock(&self.recovery.backups.existing_machines).clone_from(&existing);
         if !existing.is_empty() {
             let existing = short_list(existing);
             return CloudReport::Exists(format!(
@@ -81,8 +80,8 @@ impl<'a> Witness<'a> {
         self.gone = Some((servers.to_vec(), since));
         let is_confirmed = since.elapsed() >= lag.max(CONFIRMATION);
         // Moved disks with a leader have their quorum here, so other machines cannot have one.
-        let has_quorum = self.components.membership.cluster() == Some(manifest.cluster)
-            && self.components.raft_view.borrow().leader.is_some();
+        let has_quorum = self.recovery.cluster.membership.cluster() == Some(manifest.cluster)
+            && self.recovery.cluster.raft_view.borrow().leader.is_some();
         if !has_quorum {
             let listed = [servers, &manifest.servers].concat();
             let found = Box::pin(self.leftovers(manifest, &listed, self.answering())).await;
@@ -99,17 +98,23 @@ impl<'a> Witness<'a> {
 
     /// Returns for how long the cloud has to repeat that the machines are gone, and the machines that it lists.
     async fn ask_cloud(&self, servers: &[Server]) -> Result<(Duration, Vec<String>), String> {
-        let (components, stores) = (self.components, self.stores);
+        let Self {
+            recovery, stores, ..
+        } = *self;
         if servers.is_empty() {
             return Ok((Duration::ZERO, Vec::new()));
         }
-        let config = &components.config.cloud;
+        let config = &recovery.config.cloud;
         if !config.enabled {
             return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
         }
         let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
         let named = config.provider.as_deref();
-        let cloud = components.directory.own_cloud(named, &stores.queries).await;
+        let cloud = self
+            .inputs
+            .directory
+            .own_cloud(named, &stores.queries)
+            .await;
         let cloud = cloud.map_err(|error| match config.provider {
             Some(_) => unasked(error),
             None => {
@@ -118,7 +123,7 @@ impl<'a> Witness<'a> {
                     .to_owned()
             }
         })?;
-        let own = components.machine.id();
+        let own = self.inputs.machine.id();
         if own.id.is_empty() {
             return Err("this server has not learnt its own machine yet".to_owned());
         }
@@ -129,7 +134,11 @@ impl<'a> Witness<'a> {
                 machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
             machines.push(MachineId { scope, id });
         }
-        let findings = components.directory.verdicts(&cloud, &own, &machines).await;
+        let findings = self
+            .inputs
+            .directory
+            .verdicts(&cloud, &own, &machines)
+            .await;
         let findings = findings.map_err(unasked)?;
         let (mut longest, mut existing) = (Duration::ZERO, Vec::new());
         for ((server, finding), machine) in servers.iter().zip(findings).zip(machines) {

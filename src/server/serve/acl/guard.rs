@@ -249,7 +249,7 @@ impl Guard {
         if let Some(pass) = Pass::of(caller) {
             return self.grant_of_pass(caller, &pass, state);
         }
-        let (acls, is_successor) = (state.acls(), self.backups.is_successor());
+        let (acls, is_successor) = (state.acls(), self.backups.state().is_successor);
         let stored = match &caller.token {
             Some(secret) => acls.by_secret(secret.expose()),
             None => acls.anonymous(),

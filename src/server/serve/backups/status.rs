@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use quorate_api::backups::{BackupAvailability, BackupView, Destination, Report, Verified};
@@ -18,15 +17,32 @@ use quorate_state::State;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+/// What may keep a server from serving its data.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct RestoreState {
+    /// Whether this server's cluster may have begun as the successor that restores a backup.
+    pub is_successor: bool,
+    /// Whether this server's disk may have last served on another machine.
+    pub has_moved: bool,
+    /// Whether the store has shown that this server's cluster was replaced.
+    pub is_fenced: bool,
+}
+
+impl RestoreState {
+    /// Whether this server must neither serve nor store backups.
+    pub const fn may_be_replaced(self) -> bool {
+        self.has_moved || self.is_fenced
+    }
+
+    fn awaits_restore(self, raft: &Raft) -> bool {
+        self.is_successor && raft.shared_state().restore_index() == 0
+    }
+}
+
 /// The state of a server's backups.
 #[derive(Debug, Default)]
 pub struct BackupStatus {
-    /// Whether this server's cluster may have begun as the successor that restores a backup.
-    is_successor: AtomicBool,
-    /// Whether this server's disk may have last served on another machine.
-    has_moved: AtomicBool,
-    /// Whether the store has shown that this server's cluster was replaced.
-    is_fenced: AtomicBool,
+    state: Mutex<RestoreState>,
     /// The manifest as this server has last read it.
     pub manifest: Mutex<Option<Manifest>>,
     /// The errors by destination. That of the manifest has none.
@@ -43,24 +59,24 @@ pub struct BackupStatus {
     pub obeys_store: bool,
     pub finding: Mutex<BackupAvailability>,
     /// This leader's verified backups by destination.
-    pub(super) saved: Mutex<BTreeMap<usize, Saved>>,
+    pub saved: Mutex<BTreeMap<usize, Saved>>,
     interval_seconds: u64,
     urls: Vec<String>,
 }
 
 /// A backup that was read back.
 #[derive(Debug, Clone)]
-pub(super) struct Saved {
-    pub(super) name: Name,
-    pub(super) url: String,
+pub struct Saved {
+    pub name: Name,
+    pub url: String,
     bytes: u64,
     /// Its age at `read_at`, if the state had changed since it was taken.
-    pub(super) age: Option<Duration>,
+    pub age: Option<Duration>,
     read_at: Instant,
 }
 
 impl Saved {
-    pub(super) fn new(bucket: &Bucket, name: Name, bytes: u64, age: Option<Duration>) -> Self {
+    pub fn new(bucket: &Bucket, name: Name, bytes: u64, age: Option<Duration>) -> Self {
         Self {
             name,
             url: bucket.url(name),
@@ -85,45 +101,36 @@ impl BackupStatus {
         self.urls.first().cloned()
     }
 
-    pub fn is_successor(&self) -> bool {
-        self.is_successor.load(Ordering::Relaxed)
+    pub fn state(&self) -> RestoreState {
+        *lock(&self.state)
     }
 
-    pub fn set_successor(&self, is_successor: bool) {
-        self.is_successor.store(is_successor, Ordering::Relaxed);
+    pub fn update(&self, change: impl FnOnce(&mut RestoreState)) {
+        change(&mut lock(&self.state));
     }
 
-    /// Whether this server must neither serve nor store backups.
+    /// See [`RestoreState::may_be_replaced`].
     pub fn may_be_replaced(&self) -> bool {
-        self.has_moved() || self.is_fenced()
-    }
-
-    pub fn has_moved(&self) -> bool {
-        self.has_moved.load(Ordering::Relaxed)
-    }
-
-    pub fn set_moved(&self, has_moved: bool) {
-        self.has_moved.store(has_moved, Ordering::Relaxed);
-    }
-
-    pub fn is_fenced(&self) -> bool {
-        self.is_fenced.load(Ordering::Relaxed)
-    }
-
-    pub fn set_fenced(&self, is_fenced: bool) {
-        self.is_fenced.store(is_fenced, Ordering::Relaxed);
+        self.state().may_be_replaced()
     }
 
     /// Whether the state is still the empty one that a backup is about to replace.
     pub fn awaits_restore(&self, raft: &Raft) -> bool {
-        self.is_successor() && raft.shared_state().restore_index() == 0
+        self.state().awaits_restore(raft)
+    }
+
+    /// Whether requests for data have to wait, because this server's data may not be the cluster's.
+    pub(crate) fn withholds_data(&self, raft: &Raft) -> bool {
+        let state = self.state();
+        state.awaits_restore(raft) || state.may_be_replaced()
     }
 
     /// Whether this server may store `state`. The empty state of a successor that waits for its restore
     /// must not become the newest.
     pub fn may_back_up(&self, state: &State, predecessors: &Predecessors) -> bool {
-        let is_successor = self.is_successor() || predecessors.held().is_some();
-        !self.may_be_replaced() && (!is_successor || state.restore_index() > 0)
+        let own = self.state();
+        let is_successor = own.is_successor || predecessors.held().is_some();
+        !own.may_be_replaced() && (!is_successor || state.restore_index() > 0)
     }
 
     /// Whether this leader's last attempt at the first destination has failed.
@@ -138,7 +145,7 @@ impl BackupStatus {
     }
 
     /// Whether an operator has ended a fork, which the next backup settles.
-    pub(super) fn is_fork_confirmed(&self) -> bool {
+    pub fn is_fork_confirmed(&self) -> bool {
         let manifest = lock(&self.manifest);
         manifest.as_ref().and_then(|manifest| manifest.fork) == Some(Fork::Confirmed)
     }
@@ -167,7 +174,7 @@ impl BackupStatus {
             raft_id,
             machine: lock(&self.machine).clone(),
             backup_url: self.first_url(),
-            restores: self.obeys_store || self.is_successor(),
+            restores: self.obeys_store || self.state().is_successor,
             finding: *lock(&self.finding),
             verified: self.verified().map(|name| name.to_string()),
         }

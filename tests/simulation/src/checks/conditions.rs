@@ -97,7 +97,7 @@ impl Conditions {
             }
             if machine.ready_since == now && since < now {
                 Check::AgentHeals.that(now < since + HEALING_MS, || {
-                    let why = computer.with(|node| node.why().line());
+                    let why = computer.with(|node| node.health().why().line());
                     format!(
                         "{} has had no fault since {since} ms: {why:?}",
                         computer.role.name
@@ -229,7 +229,7 @@ fn is_exposed(computer: &Computer, view: &View<'_>) -> bool {
 /// Whether all servers have moved away from the addresses that an agent knows. It then waits for its
 /// share of the fleet's lookups (ADR 43).
 fn has_missed_a_move(computer: &Computer, view: &View<'_>) -> bool {
-    let members = computer.with(|it| (!it.why().is_ready()).then(|| it.members()));
+    let members = computer.with(|it| (!it.health().why().is_ready()).then(|| it.members()));
     let members = members.flatten().unwrap_or_default();
     let mut known = members
         .iter()

@@ -187,7 +187,7 @@ impl Reasons {
 
     fn check_agent(&self, at: usize, computer: &Computer, view: &View<'_>) {
         let report = computer
-            .with(|node| node.why())
+            .with(|node| node.health().why())
             .filter(|_| computer.is_running());
         let Some(report) = report.filter(|it| !it.is_ready() && it.held >= LASTING) else {
             return;

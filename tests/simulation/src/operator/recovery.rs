@@ -128,7 +128,7 @@ pub fn recover_quorum(run: &mut impl Run, family: char) -> Option<()> {
     world.replace_cluster(family);
     world.computers[survivor].disk.with_real_directory(|dir| {
         // The server's start would do the second step, but only on a real disk.
-        let intent = quorate_agent::recover::apply(dir).unwrap();
+        let intent = quorate_recovery::disk::apply(dir).unwrap();
         let open = DataDir::open(Location::real(dir)).unwrap();
         intent.carry_out(&open, dir, 0).unwrap();
     });

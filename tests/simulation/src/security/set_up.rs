@@ -37,7 +37,10 @@ impl Security {
     pub async fn set_up(self: Arc<Self>, process: Process) {
         while !self.is_set_up() {
             sleep(Duration::from_millis(rand::random_range(100..600))).await;
-            let Some(agent) = process.agent().filter(|it| it.node.why().is_ready()) else {
+            let Some(agent) = process
+                .agent()
+                .filter(|it| it.node.health().why().is_ready())
+            else {
                 continue;
             };
             if let Some(tokens) = self.create_all(&agent).await {

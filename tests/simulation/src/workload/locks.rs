@@ -66,7 +66,7 @@ impl Round {
     ) -> Option<SessionId> {
         // Until a new agent is ready, its name may still stand for a dead node, whose end is the
         // session's.
-        let (began, is_own) = (story::now(), self.agent.node.why().is_ready());
+        let (began, is_own) = (story::now(), self.agent.node.health().why().is_ready());
         if ttl_ms > 0 {
             settings["TTL"] = format!("{ttl_ms}ms").into();
         }

@@ -49,7 +49,7 @@ pub(super) async fn serve(first: Round) {
                 Some(false) => round.process.set_session(None),
                 None => {}
             }
-        } else if round.agent.node.why().is_ready() {
+        } else if round.agent.node.health().why().is_ready() {
             let session = round.create_session(ttl_ms, json!({})).await;
             round.process.set_session(session);
         }

@@ -1,30 +1,18 @@
-//! Startup errors and exit reasons of an agent.
-
-#[path = "../../recovery/disk/error.rs"]
-pub(crate) mod recover;
+//! Why an agent fails to start. The errors of the crates below end here.
 
 use std::net::SocketAddr;
 
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::why_not_bound;
 use quorate_base::tls::TlsError;
+use quorate_cluster::startup::StartError;
+use quorate_credentials::secret::SecretError;
 use quorate_dns::DnsError;
+use quorate_formation::join::SourceError;
+use quorate_formation::server::ServerError;
 use quorate_gossip::{GossipError, KeyError};
 use quorate_raft::RaftError;
-
-/// Why an agent exited on its own.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum End {
-    /// The agent left the cluster, as an operator asked.
-    Left,
-    /// The agent must be restarted with the same configuration. Either this server took part in a
-    /// failed cluster bootstrap, and deletes the leftover raft state when it starts. Or the cluster
-    /// that this agent knew was replaced, and it starts without any memory of that cluster.
-    Restart,
-    /// A part of the agent failed; the text says which part and why.
-    Failed(String),
-}
+use quorate_recovery::disk::RecoverError;
 
 /// The error returned when an agent fails to start. No part of the agent is left running.
 #[derive(Debug, thiserror::Error)]
@@ -63,7 +51,7 @@ pub enum AgentError {
     Raft(#[from] RaftError),
     /// Recovering the cluster at startup failed.
     #[error(transparent)]
-    Recover(#[from] recover::RecoverError),
+    Recover(#[from] RecoverError),
     /// The DNS ports cannot be opened.
     #[error(transparent)]
     Dns(#[from] DnsError),
@@ -124,6 +112,49 @@ impl AgentError {
             "the HTTP API; choose another address with -client or another port with -http-port"
         };
         Self::listen(addr, purpose, error)
+    }
+}
+
+impl From<StartError> for AgentError {
+    fn from(error: StartError) -> Self {
+        match error {
+            StartError::DataDir(error) => Self::DataDir(error),
+            StartError::Gossip(error) => Self::Gossip(error),
+            StartError::Tls(error) => Self::Tls(error),
+            StartError::Key(error) => Self::Key(error),
+            StartError::Keyring(why) => Self::Keyring(why),
+        }
+    }
+}
+
+impl From<SourceError> for AgentError {
+    fn from(error: SourceError) -> Self {
+        Self::Source {
+            setting: error.setting,
+            entry: error.entry,
+            reason: error.reason,
+        }
+    }
+}
+
+impl From<ServerError> for AgentError {
+    fn from(error: ServerError) -> Self {
+        let what = error.to_string();
+        match error {
+            ServerError::DataDir(error) => Self::DataDir(error),
+            ServerError::Raft(error) => Self::Raft(error),
+            ServerError::Refused(why) => Self::Refused(why),
+            ServerError::Wipe(source) => Self::File { what, source },
+        }
+    }
+}
+
+impl From<SecretError> for AgentError {
+    fn from(error: SecretError) -> Self {
+        match error {
+            SecretError::Unusable(why) => Self::Enrolment(why),
+            SecretError::Tls(error) => Self::Tls(error),
+        }
     }
 }
 

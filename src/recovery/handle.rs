@@ -1,0 +1,180 @@
+//! Starts the tasks of backups and recovery, and is the handle through which others reach them.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::ready;
+use quorate_api::backups::{self, BackupAvailability, Choice, RecoveryReport, StoredBackup};
+use quorate_api::node::{Chunks, Pending};
+use quorate_api::warnings::Warnings;
+use quorate_api::{ApiCaller, NodeError};
+use quorate_base::host::{Clock, lock};
+use quorate_cluster::Cluster;
+use quorate_cluster::machine::OwnMachine;
+use quorate_cluster::startup::Startup;
+use quorate_config::Config;
+use quorate_enrol::Joiner;
+use quorate_formation::ServerFormation;
+use quorate_raft::Status;
+use quorate_server::serve::backups::RestoreState;
+use quorate_server::serve::handlers::Handlers;
+use tokio::sync::{Mutex, watch};
+
+use crate::backups::successions::show_manual_restore;
+use crate::backups::{Backups, api};
+use crate::handler::RecoveryHandler;
+use crate::lost_writes;
+use crate::restore::at_bootstrap::{self, RestoreInputs};
+use crate::server::ServerRecovery;
+use crate::succession::{self, Successions};
+
+/// The backups and the recovery of a running agent.
+#[derive(Debug, Clone)]
+pub struct Recovery {
+    cluster: Cluster,
+    /// `None` on a client, which only follows its cluster's successor.
+    server: Option<Arc<ServerRecovery>>,
+    clock: Arc<Clock>,
+    warnings: Warnings,
+}
+
+/// The state of the recovery at one moment. A client has the default.
+#[derive(Debug, Clone, Default)]
+pub struct RecoveryStatus {
+    pub state: RestoreState,
+    /// The URL of the store from which a new cluster would restore.
+    pub store_url: Option<String>,
+    /// Whether this server has found that store empty.
+    pub is_store_empty: bool,
+}
+
+/// What [`Recovery::start`] needs.
+pub struct Inputs {
+    pub cluster: Cluster,
+    /// `None` on a client.
+    pub formation: Option<ServerFormation>,
+    /// Set on a client that gets its certificate from the servers.
+    pub joiner: Option<Arc<Joiner>>,
+    pub machine: Arc<OwnMachine>,
+    pub settings: watch::Receiver<Arc<Config>>,
+    /// Whether the agent is ready to serve.
+    pub is_ready: watch::Receiver<bool>,
+    /// Called once a new cluster serves, because a restore may have replaced the catalog.
+    pub on_restored: Box<dyn FnOnce() + Send>,
+    pub warnings: Warnings,
+}
+
+impl Recovery {
+    /// Begins to follow successions. A server also begins to take backups and to watch its store, and
+    /// registers the handler of the other servers' questions.
+    pub fn start(
+        config: &Arc<Config>,
+        startup: &Startup,
+        inputs: Inputs,
+        handlers: &mut Handlers,
+    ) -> Self {
+        let cluster = inputs.cluster;
+        let tasks = &cluster.tasks;
+        let successions = Successions {
+            cluster: cluster.clone(),
+            dir: startup.dir.clone(),
+            joiner: inputs.joiner,
+            bootstrap: inputs
+                .formation
+                .as_ref()
+                .map(|server| Arc::clone(&server.bootstrap)),
+        };
+        let mut running = None;
+        if let Some(local) = cluster.local()
+            && let Some(formation) = inputs.formation
+        {
+            let server = Arc::new(ServerRecovery {
+                cluster: cluster.clone(),
+                raft: local.raft().clone(),
+                bootstrap: formation.bootstrap,
+                successions: successions.clone(),
+                stores: formation.stores,
+                backups: Arc::clone(&local.backups),
+                is_succession_due: Mutex::new(true),
+                config: Arc::clone(config),
+                dir: startup.dir.clone(),
+                clock: Arc::clone(&startup.clock),
+                warnings: inputs.warnings.clone(),
+            });
+            tasks.spawn("lost-writes", lost_writes::watch(Arc::clone(&server)));
+            if let Some(backups) = Backups::new(&server) {
+                let restore = RestoreInputs {
+                    directory: startup.directory.clone(),
+                    machine: inputs.machine,
+                    settings: inputs.settings,
+                };
+                let restoring = at_bootstrap::run(
+                    Arc::clone(&server),
+                    restore,
+                    formation.gate,
+                    inputs.on_restored,
+                );
+                tasks.spawn("restore", Box::pin(restoring));
+                tasks.spawn("backups", backups.run());
+            }
+            handlers.register(RecoveryHandler(Arc::clone(&server)));
+            running = Some(server);
+        }
+        tasks.spawn(
+            "succession",
+            succession::run(successions, running.clone(), inputs.is_ready),
+        );
+        Self {
+            cluster,
+            server: running,
+            clock: Arc::clone(&startup.clock),
+            warnings: inputs.warnings,
+        }
+    }
+
+    pub fn status(&self) -> RecoveryStatus {
+        let Some(server) = &self.server else {
+            return RecoveryStatus::default();
+        };
+        let finding = *lock(&server.backups.finding);
+        RecoveryStatus {
+            state: server.backups.state(),
+            store_url: server.backups.first_url(),
+            is_store_empty: finding == BackupAvailability::Empty,
+        }
+    }
+
+    /// Stores the leader's snapshot, and returns its URL. The leader checks the caller's rights.
+    pub async fn save_backup(&self, caller: ApiCaller) -> Result<String, NodeError> {
+        api::save(&self.cluster, self.server.as_deref(), caller).await
+    }
+
+    /// Call this once raft has shut down. `before` is its status from just before that, at `before_ms`.
+    pub async fn take_last_backup(&self, before: &Status, before_ms: u64) {
+        if let Some(server) = &self.server {
+            server.take_last_backup(before, before_ms).await;
+        }
+    }
+}
+
+impl backups::Recovery for Recovery {
+    fn recover(&self, choice: Choice, digest: Option<String>) -> Pending<'_, RecoveryReport> {
+        let Some(server) = &self.server else {
+            let why = "this agent is a client; run this command on a server";
+            return ready(Err(NodeError::Invalid(why.to_owned()))).boxed();
+        };
+        server.recover(choice, digest).boxed()
+    }
+
+    fn stored_backups(&self) -> Pending<'_, Vec<StoredBackup>> {
+        api::list(self.server.as_deref()).boxed()
+    }
+
+    fn read_backup(&self, url: String) -> Pending<'_, Chunks> {
+        api::read(self.server.as_deref(), url).boxed()
+    }
+
+    fn show_restore(&self, taken_ms: Option<u64>) {
+        show_manual_restore(&self.warnings, self.clock.now_ms(), taken_ms);
+    }
+}

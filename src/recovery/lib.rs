@@ -1,0 +1,28 @@
+//! Takes backups, restores them, and carries out `operator raft recover`. The pure crate `backup` has
+//! the rules; this crate collects their facts and acts on their decisions.
+//!
+//! | module | job |
+//! |---|---|
+//! | `backups` | the leader's scheduled backups, the last one before a stop, and the operator's access to them |
+//! | `restore` | watches the store: restores at bootstrap, and fences a server whose cluster was replaced |
+//! | `command` | `operator raft recover` on a running server |
+//! | `disk` | continues a cluster from one server's disk, at that server's next start |
+//! | `succession` | records which cluster has replaced which, and moves a client to the successor |
+//!
+//! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
+
+mod backups;
+mod command;
+pub mod disk;
+mod handle;
+mod handler;
+mod lost_writes;
+mod restore;
+mod server;
+mod succession;
+#[cfg(test)]
+mod tests;
+
+pub use backups::last::BACKUP_TIMEOUT;
+pub use handle::{Inputs, Recovery, RecoveryStatus};
+pub use restore::hold::load_state;

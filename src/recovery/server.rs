@@ -1,0 +1,46 @@
+//! What the restore, the operator's command and the last backup share on a server.
+
+use std::sync::Arc;
+
+use quorate_api::warnings::Warnings;
+use quorate_backup::Server;
+use quorate_base::datadir::DataDir;
+use quorate_base::host::{Clock, lock};
+use quorate_cluster::Cluster;
+use quorate_config::Config;
+use quorate_formation::bootstrap::BootstrapDriver;
+use quorate_raft::Raft;
+use quorate_server::serve::backups::{BackupStatus, Stores};
+use tokio::sync::Mutex;
+
+use crate::succession::Successions;
+
+/// The recovery of one server.
+#[derive(Debug)]
+pub(crate) struct ServerRecovery {
+    pub(crate) cluster: Cluster,
+    pub(crate) raft: Raft,
+    pub(crate) bootstrap: Arc<BootstrapDriver>,
+    pub(crate) successions: Successions,
+    /// Set if the server takes backups.
+    pub(crate) stores: Option<Stores>,
+    pub(crate) backups: Arc<BackupStatus>,
+    /// Whether the data directory may have a succession that this server has to finish before it
+    /// restarts. Locked while that record is read or written.
+    pub(crate) is_succession_due: Mutex<bool>,
+    pub(crate) config: Arc<Config>,
+    pub(crate) dir: DataDir,
+    pub(crate) clock: Arc<Clock>,
+    pub(crate) warnings: Warnings,
+}
+
+impl ServerRecovery {
+    /// This server as the store's records describe it.
+    pub(crate) fn as_server(&self) -> Server {
+        Server {
+            raft_id: self.raft.status().id,
+            name: self.config.node_name.to_string(),
+            machine: lock(&self.backups.machine).clone(),
+        }
+    }
+}
