@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::records::{AsText, AsTexts, Backup, Name, Position, Server, SuccessorRecord};
 use super::stop::{self, Stop};
 
-/// How many earlier clusters the manifest names. A client of version 0.8 follows only a successor that
-/// names its cluster, and the ids of that version have no lineage. Other clients need just one name.
+/// How many earlier clusters the manifest names. A client needs one name from its own lineage, but each
+/// id that version 0.8 has created is a lineage of its own, and a client may still have stored one.
 pub(crate) const PREDECESSORS_MAX: usize = 32;
 
 /// Bounds the record's size. Older backups of predecessors are left in the store.
@@ -368,8 +368,8 @@ impl Manifest {
     }
 
     /// Whether the record of a successor counts. A manifest that is not signed itself, as in a copy of
-    /// a store, takes every record. Servers of version 0.8 sign none, so theirs counts if it carries out
-    /// exactly what a signed manifest has decided.
+    /// a store, takes every record. A store may hold an unsigned one from version 0.8, which counts if it
+    /// carries out exactly what a signed manifest has decided.
     pub fn follows(&self, claim: &SuccessorRecord, signature: Signature) -> bool {
         match signature {
             _ if !self.is_signed => true,

@@ -76,10 +76,7 @@ async fn by_signal(pid: i32) -> Result<(), String> {
             Err(_not_yet) => sleep(POLL_INTERVAL).await,
         }
     }
-    Err(
-        "the agent has not said whether it has reloaded; one before 0.9 never does, so restart it"
-            .to_owned(),
-    )
+    Err("the agent has not said whether it has reloaded; restart it".to_owned())
 }
 
 async fn nodes_losing_rights(client: &Client) -> Option<String> {

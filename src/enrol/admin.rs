@@ -17,7 +17,7 @@ use quorate_base::types::{JoinTokenText, join_with};
 use quorate_raft::Freshness;
 use quorate_state::enrolment::{
     Basis, Change, Contact, ContactStatus, Digest, GroupMember, JoinToken, Method, NodeCa, Record,
-    Replacement, SINCE_0_8,
+    Replacement,
 };
 use quorate_state::{Applied, State};
 use serde_json::{Value, json};
@@ -166,7 +166,7 @@ impl Issuer {
             return false;
         };
         let Some(contact) = state.contact(name) else {
-            return state.recorded_version() >= Some(SINCE_0_8);
+            return true;
         };
         let has_moved = self.last_address(&state, name) != Some(contact.advertised);
         contact.standing == ContactStatus::Changed || has_moved && record.method.group().is_some()

@@ -38,7 +38,7 @@ const INDEX_MAX: u64 = u64::MAX / 4;
 pub enum RestoreStep {
     /// Starts an upload, discarding any unfinished upload.
     Begin,
-    /// The next bytes of an export of at most 1 GiB. Agents of 0.8 send it, and stored logs have it.
+    /// The next bytes of an export of at most 1 GiB. Only stored logs of 0.8 and earlier have it.
     Chunk(Bytes),
     /// Replaces the state with the upload.
     Commit,

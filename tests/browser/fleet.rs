@@ -45,7 +45,7 @@ async fn reports_are_quoted_and_unknown_agents_are_not_fine() {
     tab.open(&agent.page("dc1/nodes/web")).await;
     tab.shows("This node reports no warning.").await;
 
-    // A leader of an earlier release has only its own warnings.
+    // Without the reports, the page shows the leader's own warnings.
     tab.make_up(|asked| match asked.path.as_str() {
         "agent/why" => Some(why(asked, &ready(), HOLD)),
         "operator/fleet" => Some(Made::refusal(500, "the leader is too old")),

@@ -100,18 +100,18 @@ async fn totals_have_an_age_and_are_counted_again_if_there_are_more_agents_than_
 }
 
 #[tokio::test]
-async fn missing_report_is_blamed_on_old_agents_only_if_there_are_some() {
+async fn missing_report_is_shown_beside_the_versions() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
-    for (version, is_old) in [("0.6.2", true), ("0.8.0", false), ("0.10.0", false)] {
+    for version in ["0.9.0", "0.10.0"] {
         tab.make_up(move |asked| {
             (asked.path == "operator/fleet").then(|| Made::new(&fleet(1, version, &["a"])))
         })
         .await;
         tab.open(&agent.page("")).await;
         tab.shows(&format!("version {version}: 1 agent")).await;
-        assert_eq!(has(&tab, "0.6 and earlier").await, is_old, "{version}");
+        tab.shows("there is no report from").await;
     }
 }
 

@@ -6,7 +6,7 @@
 //! DATACENTER/CLUSTER/INDEX-RANDOM.backup   an encrypted snapshot
 //! DATACENTER/CLUSTER/restored.json         when the cluster has begun from a backup that may lack writes
 //! DATACENTER/CLUSTER/successor.json        the cluster that has replaced it
-//! DATACENTER/CLUSTER/servers.json          the cluster's servers, for versions before 0.7
+//! DATACENTER/CLUSTER/servers.json          the cluster's servers, from which a deleted manifest is rebuilt
 //! DATACENTER/preflight-RANDOM-*            exist while `quorate preflight` runs
 //! ```
 //!

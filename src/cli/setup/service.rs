@@ -99,7 +99,7 @@ impl Action {
             return Self::Start;
         }
         let changes = |kind| plan.new_files().any(|file| file.kind == kind);
-        // An agent before 0.8 does not say what it has loaded.
+        // Without the record of what the agent has loaded, only a restart is sure to apply the files.
         let Some(loaded) = plan.next.data_dir.as_deref().and_then(loaded_files) else {
             return Self::Restart;
         };

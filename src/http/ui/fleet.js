@@ -20,8 +20,7 @@ function fleetPanel(node) {
     fleet.Warnings.map((warning) => fleetReport("warn", warning, node)),
     fleet.Notes?.map((note) => fleetReport("idle", note, node)),
     fleet.Unknown.Count > 0 && h("p", { key: "unknown", class: "report" }, state("idle", "Unknown"),
-      ": there is no report from ", node ? "this node" : someNodes(fleet.Unknown), ".",
-      Object.keys(fleet.Versions).some((version) => /^0\.[0-6]\./.test(version)) && " Agents of 0.6 and earlier send none."),
+      ": there is no report from ", node ? "this node" : someNodes(fleet.Unknown), "."),
   ]);
 }
 

@@ -124,7 +124,7 @@ fn read_contents(layout: Layout, body: &mut impl BufRead) -> Result<Contents, De
     if !body.fill_buf().map_err(DecodeError::Io)?.is_empty() {
         contents.lock_delays = read_value(body)?;
     }
-    // Version 0.8 neither writes nor reads these.
+    // Snapshots of 0.8 and earlier end before these.
     if !body.fill_buf().map_err(DecodeError::Io)?.is_empty() {
         contents.term_starts = read_value(body)?;
     }

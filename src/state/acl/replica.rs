@@ -65,7 +65,7 @@ pub struct Offer {
     pub objects: Vec<Object>,
 }
 
-/// What a secondary says to a primary of version 0.5 or later.
+/// What a secondary asks its primary, apart from a [`Pull`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Question {
     Differences(Comparison),

@@ -63,7 +63,7 @@ const FORMER: &str = ".former-";
 const SINCE_0_7: Version = Version::new(0, 7);
 
 /// From this recorded version on, the leader decides when the record of a lasting token expires.
-pub const SINCE_0_8: Version = Version::new(0, 8);
+const SINCE_0_8: Version = Version::new(0, 8);
 
 /// The refusal of a node that has only its key, and no record.
 pub const NO_RECORD: &str = "this node is not enrolled, and has no token to enrol with";

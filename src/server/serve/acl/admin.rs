@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::{Edit, ErrorKind, NodeError};
+use quorate_api::{Edit, NodeError};
 use quorate_base::acl::{ApiCaller, Body, DENIED, Kind, NOT_FOUND, Object, Secret};
 use quorate_base::log::{info, warn};
 use quorate_config::AclRules;
@@ -342,16 +342,12 @@ impl AclAdmin {
     }
 
     /// The leader's regular duties. Also creates the initial management token if `is_start`: at the
-    /// start of a term, and after a restore. Returns whether it has done all that it can.
+    /// start of a term, and after a restore. Returns whether it has done them all.
     pub async fn maintain(&self, is_start: bool) -> bool {
         if !self.guard.config.enabled {
             return true;
         }
-        match self.try_maintain(is_start).await {
-            Ok(()) => true,
-            Err(Response::Failed(error)) => error.kind() == ErrorKind::TooOld,
-            Err(_not_leader) => false,
-        }
+        self.try_maintain(is_start).await.is_ok()
     }
 
     async fn try_maintain(&self, is_start: bool) -> Result<(), Rejection> {
