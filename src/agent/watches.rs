@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_api::warnings::Warnings;
 use quorate_api::{AccessControl as _, Resolution};
 use quorate_base::acl::{ApiCaller, Level, Resource};
-use quorate_base::definition::{Seen, WatchDefinition, Watched};
+use quorate_definitions::{Seen, WatchDefinition, Watched};
 use quorate_base::host::lock;
 use quorate_base::log::{debug, warn};
 use quorate_base::types::{Loose, Warning, WarningCode, short_list};

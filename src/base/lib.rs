@@ -4,7 +4,6 @@
 //! |---|---|
 //! | [`types`] | ids, names, addresses and members; pure |
 //! | [`acl`] | rules, tokens and the authorizer; pure |
-//! | [`definition`] | reads the definitions of services and checks; pure |
 //! | [`host`] | sockets, wall clock and disk, behind a trait that the simulation implements too |
 //! | [`datadir`] | what an agent keeps across restarts |
 //! | [`tls`] | the certificates of agents and of the API |
@@ -15,7 +14,6 @@
 
 pub mod acl;
 pub mod datadir;
-pub mod definition;
 pub mod host;
 pub mod log;
 pub mod telemetry;

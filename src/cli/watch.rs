@@ -4,7 +4,7 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use quorate_base::definition::{Question, Seen, Watched};
+use quorate_definitions::{Question, Seen, Watched};
 use quorate_http::Client;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;

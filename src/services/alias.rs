@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::acl::{ApiCaller, Authorizer, Level, Resource, Secret};
-use quorate_base::definition::Probe;
 use quorate_base::types::{Check, Health};
+use quorate_definitions::Probe;
 
 use super::Services;
 use super::table::{CheckRow, Moment, Table};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate_base::acl::{ApiCaller, Level, Resource, Rule, TokenSetting};
-use quorate_base::definition::Probe;
 use quorate_base::types::{Check, encoded_len};
+use quorate_definitions::Probe;
 use quorate_state::{Command, Deregistration, Registration};
 
 use super::run::without_path;

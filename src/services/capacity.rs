@@ -4,10 +4,10 @@
 //! its memory. What is in its files or its data directory always loads.
 
 use quorate_base::acl::ApiCaller;
-use quorate_base::definition::CheckDefinition;
 use quorate_base::host::{Host as _, Real};
 use quorate_base::types::bytes::format;
 use quorate_base::types::{ErrorKind, Service, encoded_len};
+use quorate_definitions::CheckDefinition;
 use quorate_state::memory_of;
 
 use super::files::FileChange;

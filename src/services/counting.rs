@@ -1,7 +1,7 @@
 //! Delays a check's change of state until the check has passed or failed enough times in a row.
 
-use quorate_base::definition::RunLimits;
 use quorate_base::types::Health;
+use quorate_definitions::RunLimits;
 
 /// Counts a check's consecutive successes and failures, to decide when its state changes. The
 /// check's first result sets its state at once, regardless of the thresholds.

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_base::definition::Probe;
 use quorate_base::types::Health;
+use quorate_definitions::Probe;
 
 use super::table::{Moment, Table};
 

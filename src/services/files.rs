@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use aws_lc_rs::digest::{SHA256, digest};
 use futures_util::future::BoxFuture;
 use quorate_base::acl::{ApiCaller, TokenSetting};
-use quorate_base::definition::{CheckDefinition, encode_check, encode_service};
 use quorate_base::types::{Check, Health, Service};
+use quorate_definitions::{CheckDefinition, encode_check, encode_service};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

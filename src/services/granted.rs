@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use quorate_base::acl::{ApiCaller, Authorizer, Level, Resource, Rule, TokenSetting};
-use quorate_base::definition::{CheckDefinition, Probe};
 use quorate_base::host::lock;
 use quorate_base::types::{Check, Service};
+use quorate_definitions::{CheckDefinition, Probe};
 
 use super::Services;
 use super::table::{ServiceRow, Table};

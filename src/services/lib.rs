@@ -48,10 +48,10 @@ use tokio::time::Instant;
 
 pub use files::{FileChange, FileStore};
 use quorate_base::acl::{AgentTokens, ApiCaller};
-use quorate_base::definition::Probe;
 use quorate_base::host::lock;
 use quorate_base::tls;
 use quorate_base::types::{Health, Service};
+use quorate_definitions::Probe;
 use quorate_state::{CheckEntry, NodeInfo};
 pub use registering::ServicesError;
 pub use run::{HandlerError, run_handler, shell};

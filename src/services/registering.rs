@@ -5,11 +5,11 @@
 //! traffic going to a service that is gone.
 
 use quorate_base::acl::{ApiCaller, TokenSetting};
-use quorate_base::definition::{CheckDefinition, Probe, ServiceDefinition};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{
     ADDRESS_FAULT, CLOUD_NOTICE, Check, Health, NODE_MAINTENANCE, SERVICE_MAINTENANCE, Service,
 };
+use quorate_definitions::{CheckDefinition, Probe, ServiceDefinition};
 
 use super::batch::Mark;
 use super::files::FileChange;

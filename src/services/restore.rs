@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::acl::{ApiCaller, TokenSetting};
-use quorate_base::definition::{
+use quorate_base::log::{debug, warn};
+use quorate_base::types::{Health, Loose};
+use quorate_definitions::{
     CheckDefinition, DefinitionError, Probe, ServiceDefinition, StoredCheck, read_check,
     read_service,
 };
-use quorate_base::log::{debug, warn};
-use quorate_base::types::{Health, Loose};
 use serde_json::Value;
 
 use super::Services;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::acl::{AgentTokens, ApiCaller, Authorizer};
-use quorate_base::definition::{CheckDefinition, Probe};
 use quorate_base::types::{Check, Health, Service};
+use quorate_definitions::{CheckDefinition, Probe};
 use quorate_state::{CheckEntry, NodeInfo, SERF_HEALTH, memory_of};
 use tokio::time::Instant;
 

@@ -31,7 +31,6 @@ const GROUPS: &[(&str, Levels)] = &[
             ("acl", 1),
             ("host", 1),
             ("datadir", 2),
-            ("definition", 2),
             ("telemetry", 2),
             ("tls", 2),
         ],
@@ -104,8 +103,8 @@ const PURE: &[&str] = &[
     "src/autojoin",
     "src/backup",
     "src/base/acl",
-    "src/base/definition",
     "src/base/types",
+    "src/definitions",
     "src/enrol/decide",
     "src/state",
 ];

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_base::definition::{
-    CheckDefinition, DefinitionError, ServiceDefinition, WatchDefinition,
-};
 use quorate_base::types::{Health, Loose};
+use quorate_definitions::{CheckDefinition, DefinitionError, ServiceDefinition, WatchDefinition};
 use serde_json::{Value, json};
 
 use super::needs::TLS_FILES;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_base::definition::read_ports;
 use quorate_base::types::{
     Check, Locality, Loose, NodeId, NodeName, Service, ServiceAddress, Session, SessionBehavior,
     SessionId, Weights, duration, is_same_field,
 };
+use quorate_definitions::read_ports;
 use quorate_state::{NodeInfo, Registration, SERF_HEALTH};
 
 use crate::json::schema::{self, CONNECT, DEFINITION, PROXY, Schema};

@@ -4,7 +4,7 @@
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, Response, StatusCode};
 use bytes::Bytes;
-use quorate_base::definition::Question;
+use quorate_definitions::Question;
 use serde_json::Value;
 
 use crate::client::encode_path;

@@ -17,8 +17,8 @@ use quorate_api::limits::WARNING_HEADER;
 use quorate_api::node::{Consistency, NodeError};
 use quorate_api::{ErrorKind, Reading};
 use quorate_base::acl::DISABLED;
-use quorate_base::definition::DefinitionError;
 use quorate_base::types::LooseError;
+use quorate_definitions::DefinitionError;
 use quorate_services::ServicesError;
 use serde::Serialize;
 

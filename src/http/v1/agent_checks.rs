@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use quorate_api::filter::fields;
 use quorate_base::acl::{Authorizer, Level, Resource};
-use quorate_base::definition::CheckDefinition;
 use quorate_base::types::{Health, Service};
+use quorate_definitions::CheckDefinition;
 
 use super::agent_services::{permitted, refuse_registration, reply_after_sync};
 use crate::json::catalog::CheckJson;

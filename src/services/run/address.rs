@@ -5,7 +5,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use quorate_base::definition::Probe;
+use quorate_definitions::Probe;
 use tokio::net::lookup_host;
 
 /// The ports that are known even where `/etc/services` is missing, as in many containers.

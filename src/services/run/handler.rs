@@ -5,8 +5,8 @@ use std::process::Stdio;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use quorate_base::definition::{Handler, HttpProbe};
 use quorate_base::types::Health;
+use quorate_definitions::{Handler, HttpProbe};
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 

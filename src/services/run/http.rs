@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_base::definition::HttpProbe;
 use quorate_base::host::proxy_for;
 use quorate_base::types::Health;
+use quorate_definitions::HttpProbe;
 use reqwest::header::{
     ACCEPT, CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, USER_AGENT,
 };

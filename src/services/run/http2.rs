@@ -5,7 +5,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use h2::client::{Connection, SendRequest, handshake};
 use hyper::{HeaderMap, Request};
-use quorate_base::definition::ProbeTls;
+use quorate_definitions::ProbeTls;
 
 use super::socket::dial;
 use super::tls::{Connector, Stream};

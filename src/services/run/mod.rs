@@ -31,9 +31,9 @@ use super::{CatalogFor, Services};
 pub(crate) use address::probed_ip;
 pub use handler::{HandlerError, run_handler, shell};
 pub(super) use http::without_path;
-use quorate_base::definition::{CheckDefinition, Probe};
 use quorate_base::host::propagate_panic;
 use quorate_base::types::Health;
+use quorate_definitions::{CheckDefinition, Probe};
 use room::{Need, Room};
 pub(super) use tls::Connector;
 

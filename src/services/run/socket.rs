@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use quorate_base::definition::ProbeTls;
 use quorate_base::tls::Rejection;
+use quorate_definitions::ProbeTls;
 use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
 use rustls::CertificateError::{NotValidForName, NotValidForNameContext};
 use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};

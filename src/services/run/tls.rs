@@ -4,8 +4,8 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use quorate_base::definition::ProbeTls;
 use quorate_base::tls::{Caller, TlsError};
+use quorate_definitions::ProbeTls;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;

@@ -5,8 +5,8 @@ mod rejected;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_base::definition::{CheckDefinition, ServiceDefinition};
 use quorate_base::types::{Check, Health, Loose, NODE_MAINTENANCE, Service};
+use quorate_definitions::{CheckDefinition, ServiceDefinition};
 use quorate_state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;

@@ -8,7 +8,7 @@ mod tls;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use quorate_base::definition::{HttpProbe, ProbeTls};
+use quorate_definitions::{HttpProbe, ProbeTls};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio_rustls::LazyConfigAcceptor;
@@ -199,7 +199,7 @@ async fn background_job_outlives_a_check_or_handler_that_ends_normally() {
         let text = "mkfifo $0; (echo alive >$0) >/dev/null 2>&1 &";
         let args = ["/bin/sh", "-c", text, fifo.to_str().unwrap()].map(str::to_owned);
         if is_handler {
-            let handler = quorate_base::definition::Handler::Program(args.into());
+            let handler = quorate_definitions::Handler::Program(args.into());
             run_handler(&handler, 1, &1.into()).await.unwrap();
         } else {
             assert_eq!(script::run(&args, LIMIT, 8).await, Outcome::passing(""));

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_base::types::{Check, Health, Loose, LooseError, duration};
 use serde_json::Value;
 
 use super::{DefinitionError, HttpProbe, Probe, ProbeTls, reject_unknown_fields};
-use crate::types::{Check, Health, Loose, LooseError, duration};
 
 /// Minimum interval between two runs of a check. Shorter values are raised to this, as in Consul.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);

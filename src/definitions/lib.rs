@@ -4,6 +4,8 @@
 //! Pure functions. Fields, defaults and error messages are the same as Consul's. Field names may be
 //! written in any case and with or without underscores: `ServiceID`, `service_id`. An unknown field
 //! is an error, because ignoring it would hide a typing mistake.
+//!
+//! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
 mod check;
 mod persisted;
@@ -21,7 +23,7 @@ pub use probe::{HttpProbe, Probe, ProbeTls};
 pub use service::ServiceDefinition;
 pub use watch::{Handler, Question, Seen, WatchDefinition, Watched};
 
-use crate::types::{Loose, LooseError};
+use quorate_base::types::{Loose, LooseError};
 
 /// Why a definition is rejected. Where Consul has an equivalent error, the messages match.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -7,11 +7,11 @@
 
 use std::time::Duration;
 
+use quorate_base::types::{Check, Health, Loose, Service};
 use serde_json::{Map, Value, json};
 
 use super::check::Fields;
 use super::{CheckDefinition, DefinitionError, HttpProbe, Probe, ProbeTls, service};
-use crate::types::{Check, Health, Loose, Service};
 
 /// A check from the data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use quorate_base::acl::Secret;
+use quorate_base::types::Loose;
 use serde_json::{Value, json};
 
 use super::check::headers;
 use super::probe::{HttpProbe, ProbeTls};
 use super::{DefinitionError, reject_unknown_fields};
-use crate::acl::Secret;
-use crate::types::Loose;
 
 /// The default timeout of an HTTP handler.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);

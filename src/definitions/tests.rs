@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_base::types::{Health, Loose, Weights};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::types::{Health, Loose, Weights};
 
 fn service(body: Value) -> Result<ServiceDefinition, DefinitionError> {
     ServiceDefinition::read(Loose::new(body).unwrap())

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use quorate_base::types::{Loose, Service, ServicePort};
+
 use super::{DefinitionError, reject_unknown_fields};
-use crate::types::{Loose, Service, ServicePort};
 
 /// Maximum number of ports of a service. Every answer about an instance repeats them.
 const PORTS_MAX: usize = 256;

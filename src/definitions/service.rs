@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use quorate_base::types::{Locality, Loose, LooseError, Service, ServiceAddress, Weights};
 use serde_json::Value;
 
 use super::check::Fields;
 use super::{CheckDefinition, DefinitionError, read_ports, reject_unknown_fields};
-use crate::types::{Locality, Loose, LooseError, Service, ServiceAddress, Weights};
 
 /// Maximum number of metadata entries of a service, as in Consul.
 const META_MAX: usize = 64;
