@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_base::datadir::DataDirError;
+use quorate_base::tls::HasSecret as _;
 use quorate_base::types::NodeName;
 use quorate_cluster::startup::Startup;
 use quorate_config::{Config, Mode};

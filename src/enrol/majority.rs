@@ -10,6 +10,7 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use quorate_base::host::lock;
 use quorate_base::log::{debug, warn};
+use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::sha256;
 use quorate_base::types::{RaftId, Warning};
 use serde::{Deserialize, Serialize};

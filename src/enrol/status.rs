@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
+use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::Stage;
 use quorate_base::types::{Health, MemberStatus};
 use quorate_gossip::members::alive_servers;

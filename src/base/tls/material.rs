@@ -1,6 +1,7 @@
 //! The rustls configurations for incoming and outgoing connections, built from the configured
 //! certificate and key files.
 
+use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use rustls::{
 use super::files::{self, content};
 use super::node::{OperatorOrNode, Registry};
 use super::verify::{Verifier, verify_chain};
-use super::{ClusterSecret, Expiry, MinVersion, Settings, Step, TlsError, sha256};
+use super::{Expiry, MinVersion, Settings, TlsError};
 
 const SINCE_12: &[&SupportedProtocolVersion] = &[&version::TLS13, &version::TLS12];
 const SINCE_13: &[&SupportedProtocolVersion] = &[&version::TLS13];
@@ -47,6 +48,13 @@ pub struct Issued {
     pub server_cas: Vec<Vec<u8>>,
 }
 
+/// The secret file with which a server has signed its own certificate. [`Tls`](super::Tls) keeps the
+/// two together, so that they change in one step, but knows nothing else about the file.
+pub trait Signer: Any + Send + Sync {
+    /// The digest of the CA that has replaced a stolen one, once that one is no longer trusted.
+    fn theft_ended_by(&self) -> Option<[u8; 32]>;
+}
+
 /// What a [`Material`] is built from. A reload replaces only `files`.
 #[derive(Clone, Default)]
 pub(super) struct Inputs {
@@ -56,7 +64,7 @@ pub(super) struct Inputs {
     pub(super) signed: Option<Issued>,
     pub(super) signed_ms: u64,
     /// That file.
-    pub(super) secret: Option<Arc<ClusterSecret>>,
+    pub(super) signer: Option<Arc<dyn Signer>>,
     /// The CAs that an enrolled client has learnt from its servers. They count beside `ca_file`.
     pub(super) learnt_cas: Vec<Vec<u8>>,
     /// The certificates by which earlier CAs vouch for the one that has signed `issued` or `signed`.
@@ -90,7 +98,7 @@ pub(super) struct Material {
     /// The operator's CAs for a joiner, starting with the one that signed this server.
     pub(super) server_cas: Vec<CertificateDer<'static>>,
     pub(super) registry: Option<Arc<dyn Registry>>,
-    pub(super) secret: Option<Arc<ClusterSecret>>,
+    pub(super) signer: Option<Arc<dyn Signer>>,
     /// The digest of the CA that has replaced a stolen one.
     pub(super) theft_ended_by: Option<[u8; 32]>,
     pub(super) expiry: Option<Expiry>,
@@ -223,12 +231,10 @@ impl Material {
             Expiry::of_cas(&inputs.files.cas, &settings),
             inputs.signed.as_ref().and_then(Expiry::of_secret_file),
         ];
-        let secret = inputs.secret.as_ref();
-        let after_theft =
-            secret.filter(|file| file.previous_was_stolen && file.step() == Step::Done);
+        let signer = inputs.signer.as_ref();
         Ok(Self {
-            secret: secret.cloned(),
-            theft_ended_by: after_theft.map(|file| sha256(file.active.digest().as_bytes())),
+            signer: signer.cloned(),
+            theft_ended_by: signer.and_then(|signer| signer.theft_ended_by()),
             expiry: inputs.own().and_then(expiry),
             ca_expiry: ca_expiries.into_iter().flatten().min(),
             server: server.map(Arc::new),

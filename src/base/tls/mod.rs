@@ -35,12 +35,12 @@ pub use error::TlsError;
 pub use expiry::Expiry;
 pub use failures::ConnectionFailure;
 pub use fault::{Fault, Rejection};
-pub use material::Issued;
+pub use material::{Issued, Signer};
 pub use node::{
     CA_LIFETIME, NodeCertificate, NodePeer, Registry, create_ca, may_sign_cas, sign_ca,
 };
 pub use rotation::{Stage, Step};
-pub use secret::{ClusterSecret, SECRET_BYTES_MAX};
+pub use secret::{ClusterSecret, HasSecret, SECRET_BYTES_MAX};
 pub use settings::{MinVersion, Settings, server_name};
 pub use stream::{Accepted, Incoming, TLS_FIRST_BYTE, alert, is_alert, linger};
 pub use verify::verify_chain;
@@ -107,19 +107,19 @@ impl Tls {
     }
 
     /// The secret file that this server uses.
-    pub fn secret(&self) -> Option<Arc<ClusterSecret>> {
-        self.material.load().secret.clone()
+    pub fn signer(&self) -> Option<Arc<dyn Signer>> {
+        self.material.load().signer.clone()
     }
 
     /// Uses a secret file, and a certificate that was signed with it.
-    pub fn set_secret(
+    pub fn set_signer(
         &self,
-        secret: ClusterSecret,
+        file: Arc<dyn Signer>,
         signed: Issued,
         now_ms: u64,
     ) -> Result<(), TlsError> {
         self.update(|inputs| {
-            inputs.secret = Some(Arc::new(secret));
+            inputs.signer = Some(file);
             (inputs.signed, inputs.signed_ms) = (Some(signed), now_ms);
         })
     }

@@ -2,11 +2,13 @@
 //!
 //! No error and no `Debug` output shows any part of it.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::{BASE64, HEXLOWER};
@@ -19,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::verify::verify_chain;
-use super::{Issued, NodeCertificate, Stage, Step, TlsError, make, sha256};
+use super::{Issued, NodeCertificate, Signer, Stage, Step, Tls, TlsError, make, sha256};
 use crate::acl::Secret;
 use crate::types::NodeId;
 
@@ -415,6 +417,43 @@ impl ClusterSecret {
     }
 }
 
+impl Signer for ClusterSecret {
+    fn theft_ended_by(&self) -> Option<[u8; 32]> {
+        let has_ended = self.previous_was_stolen && self.step() == Step::Done;
+        has_ended.then(|| sha256(self.active.digest().as_bytes()))
+    }
+}
+
+/// Access to the secret file that a server's [`Tls`] holds.
+pub trait HasSecret {
+    /// The secret file that this server uses.
+    fn secret(&self) -> Option<Arc<ClusterSecret>>;
+
+    /// Uses a secret file, and a certificate that was signed with it.
+    fn set_secret(
+        &self,
+        secret: ClusterSecret,
+        signed: Issued,
+        now_ms: u64,
+    ) -> Result<(), TlsError>;
+}
+
+impl HasSecret for Tls {
+    fn secret(&self) -> Option<Arc<ClusterSecret>> {
+        let signer: Arc<dyn Any + Send + Sync> = self.signer()?;
+        signer.downcast().ok()
+    }
+
+    fn set_secret(
+        &self,
+        secret: ClusterSecret,
+        signed: Issued,
+        now_ms: u64,
+    ) -> Result<(), TlsError> {
+        self.set_signer(Arc::new(secret), signed, now_ms)
+    }
+}
+
 /// Says what was found in place of a secret file. The parser's own error could quote the secret.
 fn why_unreadable(text: &str) -> &'static str {
     let packed: String = text.split_whitespace().collect();
@@ -493,6 +532,20 @@ mod tests {
         assert_eq!(next.active.management_token, *token);
         assert!(accepts(&added, &next, NOW_MS) && accepts(&next, &added, NOW_MS));
         assert!(rotated(&added, true).retired_tokens().eq([token]));
+    }
+
+    #[test]
+    fn tls_returns_its_secret_file_and_sees_the_end_of_a_theft() {
+        let tls = Tls::default();
+        assert!(tls.secret().is_none());
+        let after_theft = rotated(&ClusterSecret::new().unwrap(), true);
+        for (step, has_ended) in [(Step::Switched, false), (Step::Done, true)] {
+            let file = after_theft.at(step);
+            let signed = file.sign_server("server.dc1.consul", NOW_MS).unwrap();
+            tls.set_secret(file.clone(), signed, NOW_MS).unwrap();
+            assert_eq!(tls.secret().as_deref(), Some(&file));
+            assert_eq!(tls.theft_ended_by().is_some(), has_ended);
+        }
     }
 
     #[test]

@@ -12,6 +12,7 @@ use futures_util::FutureExt as _;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Host;
 use quorate_base::log::{error, info, warn};
+use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls, TlsError};
 use quorate_cluster::startup::Startup;
 use quorate_config::Config;

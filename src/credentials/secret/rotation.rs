@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use quorate_api::enrolment::Operation;
 use quorate_api::warnings::Warnings;
 use quorate_api::{AccessControl as _, ApiCaller, NodeError};
+use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::{ClusterSecret, Stage};
 use quorate_base::types::{Warning, WarningCode, chain, short_list};
 use quorate_cluster::Cluster;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::log::info;
+use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::WarningCode;
 use quorate_cluster::{Cluster, End};

@@ -16,6 +16,7 @@ use data_encoding::HEXLOWER;
 use quorate_api::NodeError;
 use quorate_base::acl::Secret;
 use quorate_base::log::info;
+use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::sha256;
 use quorate_base::types::{JoinTokenText, MemberStatus};
 use quorate_config::JoinRule;

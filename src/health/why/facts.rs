@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_autojoin::why::{Facts, ProbedServer, Readiness, Refused, Source, Voter};
+use quorate_base::tls::HasSecret as _;
 use quorate_base::types::{Member, MemberStatus, NodeId, Reason};
 use quorate_cluster::Cluster;
 use quorate_cluster::membership::conflicts;

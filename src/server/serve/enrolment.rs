@@ -11,6 +11,7 @@ use quorate_api::{ErrorKind, NodeError};
 use quorate_base::acl::{ApiCaller, Authorizer, Secret};
 use quorate_base::tls::Channel;
 use quorate_base::tls::ClusterSecret;
+use quorate_base::tls::HasSecret as _;
 use quorate_base::types::{RaftId, chain};
 use quorate_gossip::members::other_servers;
 use quorate_state::limits::Caller;

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use quorate_backup::recovery::has_caught_up;
 use quorate_base::datadir::{DataDir, Reset};
 use quorate_base::host::Host;
+use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::Tls;
 use quorate_base::types::{Announcement, ClusterId, MemberStatus, Reason, Warning, short_list};
 use quorate_cluster::Cluster;

@@ -19,6 +19,7 @@ use quorate_base::acl::{
     template,
 };
 use quorate_base::host::{Clock, lock};
+use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::{ClusterSecret, Tls};
 use quorate_base::types::NodeId;
 use quorate_config::{AclConfig, Config, DownPolicy};
