@@ -2,10 +2,10 @@
 
 use std::error::Error;
 
-use quorate_base::tls::Step;
 use quorate_base::types::short_list;
 use quorate_enrol::{Chore, Status};
 use quorate_http::{Client, ClientError};
+use quorate_pki::Step;
 
 use super::{Out, table};
 

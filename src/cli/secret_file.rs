@@ -6,7 +6,7 @@ use std::io::{self};
 use std::path::{Path, PathBuf};
 
 use quorate_base::host::{create_file, replace_file};
-use quorate_base::tls::ClusterSecret;
+use quorate_pki::ClusterSecret;
 
 use super::secrets::{SecretOutput, is_stream};
 use super::{Failure, World};

@@ -9,7 +9,7 @@ use std::os::unix::fs::fchown;
 use std::path::{Path, PathBuf};
 
 use quorate_base::host::replace_file;
-use quorate_base::tls::ClusterSecret;
+use quorate_pki::ClusterSecret;
 use tempfile::NamedTempFile;
 
 use super::{Failure, World};

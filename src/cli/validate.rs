@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use nix::unistd::{Group, User, geteuid};
 use quorate_base::datadir::DataDir;
 use quorate_base::host::{Host as _, Real, open_regular};
-use quorate_base::tls::{ClusterSecret, Expiry, Settings};
+use quorate_base::tls::{Expiry, Settings};
 use quorate_config::{self as config, CommandLine, Config, Mode};
 use quorate_enrol::Rules;
+use quorate_pki::ClusterSecret;
 
 use super::agent::check_query;
 use super::process::command_as;

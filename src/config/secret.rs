@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine as _, alphabet};
-use quorate_base::tls::ClusterSecret;
+use quorate_pki::ClusterSecret;
 
 /// Where a server finds its secret file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

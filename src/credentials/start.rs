@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use quorate_base::datadir::DataDirError;
-use quorate_base::tls::HasSecret as _;
 use quorate_base::types::NodeName;
 use quorate_cluster::startup::Startup;
 use quorate_config::{Config, Mode};
 use quorate_enrol::{AgentToken as _, Client, Joiner, StoredCredentials};
 use quorate_gossip::Gossip;
+use quorate_pki::HasSecret as _;
 use quorate_services::Services;
 
 use crate::access::servers_policy;

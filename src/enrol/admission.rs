@@ -8,9 +8,9 @@ use quorate_api::login::Failure;
 use quorate_base::acl::{self, ApiCaller, Body, Level, Object, Resource};
 use quorate_base::host::lock;
 use quorate_base::log::info;
-use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::sha256;
 use quorate_base::types::{Announcement, Health, JoinTokenText, MemberStatus, NodeId, NodeName};
+use quorate_pki::HasSecret as _;
 use quorate_state::enrolment::{
     Basis, Change, Contact, ContactStatus, Digest, Method, Replacement, refusal,
 };

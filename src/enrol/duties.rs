@@ -8,9 +8,9 @@ use std::time::Duration;
 use quorate_api::NodeError;
 use quorate_base::host::{lock, sleep_to_tick};
 use quorate_base::log::{debug, info};
-use quorate_base::tls::HasSecret as _;
-use quorate_base::tls::{Registry, Step, sha256};
+use quorate_base::tls::{Registry, sha256};
 use quorate_base::types::{NodeId, NodeName, Warning};
+use quorate_pki::{HasSecret as _, Step};
 use quorate_state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record};
 use quorate_state::{Command, Deregistration, State};
 

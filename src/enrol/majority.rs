@@ -10,9 +10,9 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use quorate_base::host::lock;
 use quorate_base::log::{debug, warn};
-use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::sha256;
 use quorate_base::types::{RaftId, Warning};
+use quorate_pki::HasSecret as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
@@ -162,7 +162,7 @@ impl Issuer {
 
 #[cfg(test)]
 mod tests {
-    use quorate_base::tls::{ClusterSecret, Step};
+    use quorate_pki::{ClusterSecret, Step};
 
     use super::*;
 

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use quorate_api::NodeError;
-use quorate_base::tls;
 use quorate_state::Applied;
 use quorate_state::enrolment::{Change, NodeCa};
 
@@ -28,7 +27,7 @@ impl Issuer {
         let active = self.cas().into_iter().next();
         if active
             .as_ref()
-            .is_none_or(|ca| age(ca) >= tls::CA_LIFETIME / 2)
+            .is_none_or(|ca| age(ca) >= quorate_pki::CA_LIFETIME / 2)
         {
             self.add_ca(server, active.is_none()).await?;
         }
@@ -42,7 +41,7 @@ impl Issuer {
         is_first: bool,
     ) -> Result<Applied, NodeError> {
         let created_ms = self.clock.now_ms();
-        let (certificate, key) = tls::create_ca(created_ms).map_err(|it| failed(&it))?;
+        let (certificate, key) = quorate_pki::create_ca(created_ms).map_err(|it| failed(&it))?;
         let ca = NodeCa {
             certificate,
             key,
@@ -57,14 +56,17 @@ impl Issuer {
         let _turn = self.ca_turn.lock().await;
         let (cas, now_ms) = (self.cas(), self.clock.now_ms());
         let sign = |ca: &NodeCa, signer: &NodeCa| {
-            let signed = tls::sign_ca(
+            let signed = quorate_pki::sign_ca(
                 (&ca.certificate, &ca.key),
                 (&signer.certificate, &signer.key),
                 now_ms,
             );
             signed.map_err(|it| failed(&it))
         };
-        if let Some(old) = cas.first().filter(|ca| !tls::may_sign_cas(&ca.certificate)) {
+        if let Some(old) = cas
+            .first()
+            .filter(|ca| !quorate_pki::may_sign_cas(&ca.certificate))
+        {
             let ca = NodeCa {
                 certificate: sign(old, old)?,
                 key: old.key.clone(),
@@ -79,7 +81,7 @@ impl Issuer {
             let is_linked = state
                 .ca_links()
                 .any(|(signed_by, _)| *signed_by == signer_created_ms);
-            if !is_linked && tls::may_sign_cas(&signer.certificate) {
+            if !is_linked && quorate_pki::may_sign_cas(&signer.certificate) {
                 let link = Change::LinkCa {
                     signer_created_ms,
                     certificate: sign(ca, signer)?,

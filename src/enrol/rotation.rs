@@ -4,8 +4,7 @@
 
 use quorate_api::NodeError;
 use quorate_base::log::info;
-use quorate_base::tls::HasSecret as _;
-use quorate_base::tls::Step;
+use quorate_pki::{HasSecret as _, Step};
 use quorate_state::enrolment::{Change, Group, Milestone, RotationNote};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

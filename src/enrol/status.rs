@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
-use quorate_base::tls::HasSecret as _;
-use quorate_base::tls::Stage;
 use quorate_base::types::{Health, MemberStatus};
 use quorate_gossip::members::alive_servers;
+use quorate_pki::{HasSecret as _, Stage};
 use quorate_state::enrolment::Record;
 use quorate_state::{SERF_HEALTH, State};
 use serde::{Deserialize, Serialize};

@@ -120,6 +120,7 @@ const IMPURE: &[&str] = &[
     "quorate_base::host",
     "quorate_base::telemetry",
     "quorate_base::tls",
+    "quorate_pki",
     "quorate_providers",
     "Instant",
     "SystemTime",

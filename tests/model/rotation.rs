@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_base::tls::{Stage, Step};
+use quorate_pki::{Stage, Step};
 
 const SERVERS: usize = 3;
 

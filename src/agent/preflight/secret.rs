@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use quorate_base::tls::{ClusterSecret, Tls};
+use quorate_base::tls::Tls;
 use quorate_base::types::chain;
 use quorate_config::Config;
 use quorate_credentials::secret::{load as load_secret, load_tls};
+use quorate_pki::ClusterSecret;
 
 use super::{Check, CheckResult, Subject, patiently};
 

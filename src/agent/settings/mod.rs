@@ -14,7 +14,7 @@ use quorate_api::warnings::Warnings;
 use quorate_base::datadir::DataDir;
 use quorate_base::log::{error, info, warn};
 use quorate_base::telemetry::Level;
-use quorate_base::tls::{ClusterSecret, Tls};
+use quorate_base::tls::Tls;
 use quorate_base::types::{Warning, WarningCode, join_with};
 use quorate_cluster::Cluster;
 use quorate_cluster::membership::gossip_keys;
@@ -23,6 +23,7 @@ use quorate_credentials::secret::history;
 use quorate_enrol::{Issuer, Rules};
 use quorate_formation::join::Sources;
 use quorate_gossip::Gossip;
+use quorate_pki::ClusterSecret;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 

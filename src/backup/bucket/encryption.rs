@@ -16,9 +16,9 @@ use aes_gcm::Aes256Gcm;
 use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
 use aws_lc_rs::hmac;
 use data_encoding::HEXLOWER;
-use quorate_base::tls::ClusterSecret;
 use quorate_base::types::ClusterId;
 use quorate_gossip::Key;
+use quorate_pki::ClusterSecret;
 use serde::{Deserialize, Serialize};
 
 use crate::Position;

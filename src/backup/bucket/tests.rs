@@ -6,8 +6,8 @@ mod store;
 use std::io::Write;
 use std::sync::Mutex;
 
-use quorate_base::tls::{ClusterSecret, Step};
 use quorate_base::types::RaftId;
+use quorate_pki::{ClusterSecret, Step};
 use quorate_providers::internal::{FakeDns, Http, HttpError, Request};
 use quorate_providers::{BoxFuture, Environment, Io, Reply};
 

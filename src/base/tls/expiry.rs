@@ -121,17 +121,9 @@ mod tests {
 
     #[test]
     fn backdating_does_not_count_as_life() {
-        let (ca, key) = crate::tls::create_ca(DAY_MS).unwrap();
-        let own = crate::tls::new_key().unwrap();
-        let certificate = crate::tls::NodeCertificate {
-            name: "web",
-            public_key: own.public_key_raw(),
-            dns_names: &[],
-            addresses: &[],
-            now_ms: DAY_MS,
-            lifetime: Duration::from_secs(10),
-        };
-        let expiry = Expiry::of(&[certificate.sign(&ca, &key).unwrap().into()], None).unwrap();
+        let params = crate::tls::certificate_params("web", DAY_MS, Duration::from_secs(10));
+        let key = crate::tls::new_key().unwrap();
+        let expiry = Expiry::of(&[params.self_signed(&key).unwrap().into()], None).unwrap();
         assert_eq!(expiry.warning(DAY_MS + 8_000), None);
         assert!(expiry.warning(DAY_MS + 9_000).is_some());
     }

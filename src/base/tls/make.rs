@@ -171,7 +171,11 @@ fn params(common_name: &str, days: u32) -> Result<CertificateParams, TlsError> {
         )));
     }
     let lifetime = Duration::from_hours(24) * days;
-    Ok(node::params(common_name, Real.now_ms(), lifetime))
+    Ok(node::certificate_params(
+        common_name,
+        Real.now_ms(),
+        lifetime,
+    ))
 }
 
 /// Parses a private key in PKCS 8 format. Also accepts a P-256 key in SEC 1 format, because

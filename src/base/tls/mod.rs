@@ -21,8 +21,6 @@ mod files;
 pub mod make;
 mod material;
 mod node;
-mod rotation;
-mod secret;
 mod settings;
 mod stream;
 mod successors;
@@ -36,14 +34,11 @@ pub use expiry::Expiry;
 pub use failures::ConnectionFailure;
 pub use fault::{Fault, Rejection};
 pub use material::{Issued, Signer};
-pub use node::{
-    CA_LIFETIME, NodeCertificate, NodePeer, Registry, create_ca, may_sign_cas, sign_ca,
-};
-pub use rotation::{Stage, Step};
-pub use secret::{ClusterSecret, HasSecret, SECRET_BYTES_MAX};
+pub use node::{NODE_CA_NAME, NodePeer, Registry, certificate_params};
 pub use settings::{MinVersion, Settings, server_name};
 pub use stream::{Accepted, Incoming, TLS_FIRST_BYTE, alert, is_alert, linger};
-pub use verify::verify_chain;
+pub use successors::SERVER_CA_NAME;
+pub use verify::{Verifier, verify_chain};
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -11,7 +11,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 
 /// Selects which server certificates to accept.
 #[derive(Debug)]
-pub(super) enum Verifier {
+pub enum Verifier {
     /// Accepts any certificate. Used when the user has turned verification off.
     ///
     /// The handshake's signature is not verified either. It would only prove that the server holds

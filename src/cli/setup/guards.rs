@@ -6,7 +6,6 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use quorate_base::host::why_not_bound;
-use quorate_base::tls::ClusterSecret;
 use quorate_config::{ApiPlace, CommandLine, Config, Mode};
 use quorate_credentials::secret::history::refusal_of_secret;
 

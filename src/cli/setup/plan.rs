@@ -8,9 +8,9 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_base::host::open_regular;
-use quorate_base::tls::ClusterSecret;
 use quorate_config::{CommandLine, Config, Mode, Setting, Unchecked};
 use quorate_enrol::Rules;
+use quorate_pki::ClusterSecret;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;

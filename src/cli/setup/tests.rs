@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use clap::FromArgMatches as _;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::Location;
-use quorate_base::tls::ClusterSecret;
 use quorate_base::types::{ClusterId, JoinTokenText};
 use quorate_config::CommandLine;
+use quorate_pki::ClusterSecret;
 use tempfile::TempDir;
 
 use super::change::Change;

@@ -203,8 +203,8 @@ impl KeyringFile for KeyringRecords {
 
 #[cfg(test)]
 mod tests {
-    use quorate_base::tls::ClusterSecret;
     use quorate_config::testing::dev_config;
+    use quorate_pki::ClusterSecret;
 
     use super::*;
 

@@ -9,9 +9,10 @@ use std::time::Duration;
 use ipnet::IpNet;
 use quorate_base::acl::{DefaultPolicy, Secret};
 use quorate_base::telemetry::{Facility, Level};
-use quorate_base::tls::{ClusterSecret, MinVersion};
+use quorate_base::tls::MinVersion;
 use quorate_base::types::duration::format_short;
 use quorate_base::types::{Datacenter, JoinTokenText, NodeId, NodeName};
+use quorate_pki::ClusterSecret;
 use serde_json::{Value, json};
 
 use super::Kind;

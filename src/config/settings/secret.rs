@@ -1,7 +1,7 @@
 //! Settings with which servers take their credentials from one secret.
 
 use quorate_base::acl::DefaultPolicy;
-use quorate_base::tls::ClusterSecret;
+use quorate_pki::ClusterSecret;
 use serde_json::Value;
 
 use super::Kind;

@@ -311,10 +311,9 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
 /// The value of a sample in a file. A secret file is generated, so that no key is in the sources.
 pub(super) fn sample(key: &str, in_file: &str) -> String {
     match key {
-        "secure_join.secret" => format!(
-            "{:?}",
-            quorate_base::tls::ClusterSecret::new().unwrap().reveal()
-        ),
+        "secure_join.secret" => {
+            format!("{:?}", quorate_pki::ClusterSecret::new().unwrap().reveal())
+        }
         _ => in_file.to_owned(),
     }
 }

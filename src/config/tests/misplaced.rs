@@ -1,7 +1,7 @@
 //! A secret in a setting that is not meant for it is refused, and never quoted.
 
-use quorate_base::tls::ClusterSecret;
 use quorate_base::types::JoinTokenText;
+use quorate_pki::ClusterSecret;
 
 use super::config;
 use super::empty::{hcl, told};

@@ -10,10 +10,10 @@ use std::path::Path;
 use quorate_base::acl::Secret;
 use quorate_base::datadir::DataDir;
 use quorate_base::host::open_regular;
-use quorate_base::tls::{ClusterSecret, SECRET_BYTES_MAX, Step};
 use quorate_base::types::{Warning, chain};
 use quorate_cluster::membership::cluster_id::{Membership, is_member};
 use quorate_config::Config;
+use quorate_pki::{ClusterSecret, SECRET_BYTES_MAX, Step};
 use serde::{Deserialize, Serialize};
 
 const RECORD: &str = "secret-history";

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::log::info;
-use quorate_base::tls::HasSecret as _;
-use quorate_base::tls::{ClusterSecret, Tls};
+use quorate_base::tls::Tls;
 use quorate_base::types::WarningCode;
 use quorate_cluster::{Cluster, End};
 use quorate_config::Config;
 use quorate_enrol::rereads::PATIENCE;
+use quorate_pki::{ClusterSecret, HasSecret as _};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

@@ -16,10 +16,10 @@ use data_encoding::HEXLOWER;
 use quorate_api::NodeError;
 use quorate_base::acl::Secret;
 use quorate_base::log::info;
-use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::sha256;
 use quorate_base::types::{JoinTokenText, MemberStatus};
 use quorate_config::JoinRule;
+use quorate_pki::HasSecret as _;
 use quorate_state::enrolment::{Change, Digest, Group, Record};
 use serde_json::{Value, json};
 

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_autojoin::why::{Facts, ProbedServer, Readiness, Refused, Source, Voter};
-use quorate_base::tls::HasSecret as _;
 use quorate_base::types::{Member, MemberStatus, NodeId, Reason};
 use quorate_cluster::Cluster;
 use quorate_cluster::membership::conflicts;
 use quorate_config::Config;
 use quorate_formation::FormationStatus;
 use quorate_gossip::members::{alive_servers, other_servers};
+use quorate_pki::HasSecret as _;
 use quorate_raft::{Raft, Status};
 use tokio::time::Instant;
 

@@ -9,7 +9,6 @@ use std::net::SocketAddr;
 use quorate_backup::recovery::has_caught_up;
 use quorate_base::datadir::{DataDir, Reset};
 use quorate_base::host::Host;
-use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::Tls;
 use quorate_base::types::{Announcement, ClusterId, MemberStatus, Reason, Warning, short_list};
 use quorate_cluster::Cluster;
@@ -18,6 +17,7 @@ use quorate_config::Config;
 use quorate_formation::FormationStatus;
 use quorate_gossip::members::alive_servers;
 use quorate_gossip::{ConflictKind, PeerIdentity, Roster, SeenConflict};
+use quorate_pki::HasSecret as _;
 use quorate_recovery::RecoveryStatus;
 
 use super::issuer;

@@ -9,8 +9,9 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use quorate_base::host::{Host as _, Real};
 use quorate_base::tls::make::{Ca, CertificateParameters};
-use quorate_base::tls::{Issued, NodeCertificate, Registry, Settings, Tls, create_ca, sha256};
+use quorate_base::tls::{Issued, Registry, Settings, Tls, sha256};
 use quorate_base::types::NodeId;
+use quorate_pki::{NodeCertificate, create_ca};
 use rcgen::KeyPair;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 

@@ -19,11 +19,11 @@ use quorate_base::acl::{
     template,
 };
 use quorate_base::host::{Clock, lock};
-use quorate_base::tls::HasSecret as _;
-use quorate_base::tls::{ClusterSecret, Tls};
+use quorate_base::tls::Tls;
 use quorate_base::types::NodeId;
 use quorate_config::{AclConfig, Config, DownPolicy};
 use quorate_gossip::Gossip;
+use quorate_pki::{ClusterSecret, HasSecret as _};
 use quorate_raft::{Freshness, Raft, ServerState};
 use quorate_state::acl::Primary;
 use quorate_state::{Command, State};

@@ -8,9 +8,9 @@ pub use status::{BackupStatus, RestoreState, Saved};
 
 use quorate_backup::Location;
 use quorate_backup::bucket::{Bucket, BucketError, Keys};
-use quorate_base::tls::HasSecret as _;
 use quorate_base::tls::Tls;
 use quorate_config::{BackupConfig, Config, GossipKey};
+use quorate_pki::HasSecret as _;
 use quorate_providers::{Io, Query};
 
 /// A server's places for backups, and their keys.

@@ -12,6 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::{BASE64, HEXLOWER};
+use quorate_base::acl::Secret;
+use quorate_base::tls::{
+    Issued, SERVER_CA_NAME, Signer, Tls, TlsError, make, new_key, sha256, verify_chain,
+};
+use quorate_base::types::NodeId;
 use quorate_providers::internal::decode_text;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use rustls::RootCertStore;
@@ -20,10 +25,7 @@ use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
 use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::verify::verify_chain;
-use super::{Issued, NodeCertificate, Signer, Stage, Step, Tls, TlsError, make, sha256};
-use crate::acl::Secret;
-use crate::types::NodeId;
+use super::{NodeCertificate, Stage, Step};
 
 /// Maximum size of the file, in bytes: five times what it has at most.
 pub const SECRET_BYTES_MAX: u64 = 64 << 10;
@@ -35,8 +37,6 @@ const RETIRED_MAX: usize = 16;
 /// How many earlier CAs vouch for a new one in the file. An ordinary verifier follows at most six
 /// certificates. The cluster keeps the earlier ones for joiners, which follow any number.
 const VOUCHING_MAX: usize = 4;
-/// Begins the common name of each CA of a secret file.
-pub(super) const CA_NAME: &str = "Quorate server CA";
 /// Begins a line of [`Generation::ca`] that holds a certificate of the chain, in base64.
 const CHAIN: &str = "chain: ";
 /// Begins the line of [`Generation::ca`] that holds the checksum. Version 0.4 wrote none.
@@ -89,7 +89,7 @@ impl Generation {
     fn new() -> Result<Self, TlsError> {
         let token = || Secret::from(NodeId::random(rand::random()).to_string().as_str());
         let ca = make::Ca {
-            common_name: format!("{CA_NAME} {:08x}", rand::random::<u32>()),
+            common_name: format!("{SERVER_CA_NAME} {:08x}", rand::random::<u32>()),
             days: 3_650,
             domains: Vec::new(),
         };
@@ -192,7 +192,7 @@ impl Generation {
     /// Returns a certificate for `name` and its new key. `None` if the CA or its key is damaged.
     fn sign(&self, name: &str, now_ms: u64) -> Option<CertificateAndKey> {
         let ca_key = PrivatePkcs8KeyDer::from_pem_slice(self.ca_key.expose().as_bytes()).ok()?;
-        let (ca, key) = (self.ca_der(), crate::tls::new_key().ok()?);
+        let (ca, key) = (self.ca_der(), new_key().ok()?);
         let certificate = NodeCertificate {
             name,
             public_key: key.public_key_raw(),
