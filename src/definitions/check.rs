@@ -87,9 +87,10 @@ impl Fields {
     /// Parses the fields of a check, and rejects unknown fields.
     pub(super) fn read(mut from: Loose) -> Result<Self, DefinitionError> {
         let from = &mut from;
-        let ids = (from.text("CheckID")?, from.text("ID")?);
+        let check_id = from.text("CheckID")?;
+        let id = from.text("ID")?;
         let fields = Self {
-            id: if ids.0.is_empty() { ids.1 } else { ids.0 },
+            id: if check_id.is_empty() { id } else { check_id },
             name: from.text("Name")?,
             notes: from.text("Notes")?,
             service_id: from.text("ServiceID")?,
@@ -102,10 +103,7 @@ impl Fields {
             grpc: from.text("GRPC")?,
             grpc_tls: from.flag("GRPCUseTLS")?,
             h2ping: from.text("H2PING")?,
-            h2ping_tls: from
-                .has("H2PingUseTLS")
-                .then(|| from.flag("H2PingUseTLS"))
-                .transpose()?,
+            h2ping_tls: optional_flag(from, "H2PingUseTLS")?,
             alias_node: from.text("AliasNode")?,
             alias_service: from.text("AliasService")?,
             docker: from.text("DockerContainerID")?,
@@ -208,38 +206,54 @@ impl Fields {
     /// as in Consul.
     fn probe(self) -> Probe {
         let tls = self.http.tls.clone();
-        let with = |is_used: bool| is_used.then_some(tls.clone());
+        let tls_if = |is_used: bool| is_used.then_some(tls.clone());
         if !self.http.url.is_empty() {
             Probe::Http(self.http)
         } else if !self.ttl.is_zero() {
             Probe::Ttl(self.ttl)
         } else if !self.tcp.is_empty() {
-            let (address, tls) = (self.tcp, with(self.tcp_tls));
-            Probe::Tcp { address, tls }
+            Probe::Tcp {
+                address: self.tcp,
+                tls: tls_if(self.tcp_tls),
+            }
         } else if !self.udp.is_empty() {
             Probe::Udp { address: self.udp }
         } else if !self.grpc.is_empty() {
-            let (target, tls) = (self.grpc, with(self.grpc_tls));
-            Probe::Grpc { target, tls }
+            Probe::Grpc {
+                target: self.grpc,
+                tls: tls_if(self.grpc_tls),
+            }
         } else if self.is_alias() {
-            let (node, service) = (self.alias_node, self.alias_service);
-            Probe::Alias { node, service }
+            Probe::Alias {
+                node: self.alias_node,
+                service: self.alias_service,
+            }
         } else if !self.docker.is_empty() && !self.args.is_empty() {
-            let (container, shell, args) = (self.docker, self.shell, self.args);
             Probe::Docker {
-                container,
-                shell,
-                args,
+                container: self.docker,
+                shell: self.shell,
+                args: self.args,
             }
         } else if !self.args.is_empty() {
             Probe::Script { args: self.args }
         } else if !self.h2ping.is_empty() {
-            let (address, tls) = (self.h2ping, with(self.h2ping_tls.unwrap_or(true)));
-            Probe::H2Ping { address, tls }
+            Probe::H2Ping {
+                address: self.h2ping,
+                tls: tls_if(self.h2ping_tls.unwrap_or(true)),
+            }
         } else {
-            let name = self.os_service;
-            Probe::OsService { name }
+            Probe::OsService {
+                name: self.os_service,
+            }
         }
+    }
+}
+
+fn optional_flag(from: &mut Loose, name: &'static str) -> Result<Option<bool>, LooseError> {
+    if from.has(name) {
+        from.flag(name).map(Some)
+    } else {
+        Ok(None)
     }
 }
 

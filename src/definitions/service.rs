@@ -179,7 +179,10 @@ fn locality(from: &mut Loose) -> Result<Option<Locality>, DefinitionError> {
         let text = "Validation failed: zone cannot be set without region";
         return Err(DefinitionError::invalid(text));
     }
-    Ok(Some(locality).filter(|locality| *locality != Locality::default()))
+    if locality == Locality::default() {
+        return Ok(None);
+    }
+    Ok(Some(locality))
 }
 
 /// Checks the limits and rules for the fields of a service.

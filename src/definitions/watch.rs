@@ -67,7 +67,7 @@ impl Watched {
             "" => Err(text.to_owned()),
             value => Ok(value.to_owned()),
         };
-        let (path, rest) = match self.kind.as_str() {
+        let (path, mut rest) = match self.kind.as_str() {
             "" => return Err("Watch type must be specified".to_owned()),
             "key" => {
                 let key = needed(&self.key, "Must specify a single key to watch")?;
@@ -93,10 +93,12 @@ impl Watched {
             other => return Err(format!("Unsupported watch type: {other}")),
         };
         // Keys have no leading slash, but users often write one.
-        let key = rest.strip_prefix('/').filter(|_| path == "/v1/kv/");
+        if path == "/v1/kv/" && rest.starts_with('/') {
+            rest.remove(0);
+        }
         Ok(Question {
             path,
-            rest: key.unwrap_or(&rest).to_owned(),
+            rest,
             params: self.params(),
         })
     }
@@ -104,7 +106,9 @@ impl Watched {
     fn params(&self) -> Vec<(&'static str, String)> {
         let mut params = Vec::new();
         let mut add = |is_meant: bool, name, value: &str| {
-            params.extend(is_meant.then(|| (name, value.to_owned())));
+            if is_meant {
+                params.push((name, value.to_owned()));
+            }
         };
         add(self.kind == "keyprefix", "recurse", "");
         add(self.passing_only, "passing", "1");
@@ -413,14 +417,15 @@ mod tests {
 
     #[test]
     fn query_that_returns_early_without_progress_is_followed_by_a_pause() {
-        let (mut seen, took) = (Seen::default(), Duration::from_millis(100));
+        let mut seen = Seen::default();
+        let took = Duration::from_millis(100);
         let mut pause_after = |index, took| {
             let asked = seen.index();
             seen.news(&Watched::default(), index, json!([]));
             seen.pause(asked, took).as_millis()
         };
         assert_eq!(
-            [5, 5, 6, 3, 0].map(|it| pause_after(it, took)),
+            [5, 5, 6, 3, 0].map(|index| pause_after(index, took)),
             [0, 900, 0, 900, 900]
         );
         assert_eq!(pause_after(0, Duration::from_mins(5)), 0);

@@ -24,30 +24,33 @@ pub fn create_ca(now_ms: u64) -> Result<(Der, Der), rcgen::Error> {
 
 /// Whether a CA may sign another one. Those that versions before 0.8 have created may not.
 pub fn may_sign_cas(ca: &[u8]) -> bool {
-    X509Certificate::from_der(ca).is_ok_and(|(_, parsed)| {
-        let constraints = parsed.basic_constraints().ok().flatten();
-        constraints.is_some_and(|it| it.value.path_len_constraint.is_none())
-    })
+    let Ok((_, parsed)) = X509Certificate::from_der(ca) else {
+        return false;
+    };
+    let constraints = parsed.basic_constraints().ok().flatten();
+    constraints.is_some_and(|extension| extension.value.path_len_constraint.is_none())
 }
 
 /// Returns a new certificate for the name and key of `ca`, by which `signer` vouches for it. Both are
 /// given as certificate and key, and may be the same.
 pub fn sign_ca(
-    ca: (&[u8], &[u8]),
-    signer: (&[u8], &[u8]),
+    (ca, ca_key): (&[u8], &[u8]),
+    (signer, signer_key): (&[u8], &[u8]),
     now_ms: u64,
 ) -> Result<Der, rcgen::Error> {
-    let parsed = X509Certificate::from_der(ca.0).ok();
-    let name = parsed
-        .as_ref()
-        .and_then(|(_, it)| it.subject().iter_common_name().next()?.as_str().ok());
-    let mut params = ca_params(name.ok_or(rcgen::Error::CouldNotParseCertificate)?, now_ms);
+    let name = common_name(ca).ok_or(rcgen::Error::CouldNotParseCertificate)?;
+    let mut params = ca_params(&name, now_ms);
     params.use_authority_key_identifier_extension = true;
-    let issuer = Issuer::from_ca_cert_der(&signer.0.into(), KeyPair::try_from(signer.1)?)?;
-    Ok(params
-        .signed_by(&KeyPair::try_from(ca.1)?, &issuer)?
-        .der()
-        .to_vec())
+    let issuer = Issuer::from_ca_cert_der(&signer.into(), KeyPair::try_from(signer_key)?)?;
+    let certificate = params.signed_by(&KeyPair::try_from(ca_key)?, &issuer)?;
+    Ok(certificate.der().to_vec())
+}
+
+/// The common name of a certificate's subject. `None` if it has none, or cannot be parsed.
+pub(crate) fn common_name(certificate: &[u8]) -> Option<String> {
+    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+    let name = parsed.subject().iter_common_name().next()?;
+    name.as_str().ok().map(str::to_owned)
 }
 
 fn ca_params(name: &str, now_ms: u64) -> CertificateParams {
@@ -73,12 +76,8 @@ impl NodeCertificate<'_> {
     /// Returns the certificate in DER. It is also valid for the node's HTTPS port on loopback.
     pub fn sign(&self, ca: &[u8], ca_key: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
         let mut params = certificate_params(self.name, self.now_ms, self.lifetime);
-        for name in self
-            .dns_names
-            .iter()
-            .map(String::as_str)
-            .chain(["localhost"])
-        {
+        let dns_names = self.dns_names.iter().map(String::as_str);
+        for name in dns_names.chain(["localhost"]) {
             params
                 .subject_alt_names
                 .push(SanType::DnsName(name.try_into()?));
@@ -122,12 +121,11 @@ mod tests {
     fn ca_of_version_0_7_can_vouch_for_its_successor_once_it_has_a_new_certificate() {
         let now = UnixTime::now();
         let now_ms = now.as_secs() * 1_000;
-        let (key, mut params) = (new_key().unwrap(), ca_params("old", now_ms));
+        let key = new_key().unwrap();
+        let mut params = ca_params("old", now_ms);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        let (old, key) = (
-            params.self_signed(&key).unwrap().der().to_vec(),
-            key.serialize_der(),
-        );
+        let old = params.self_signed(&key).unwrap().der().to_vec();
+        let key = key.serialize_der();
         let renewed = sign_ca((&old, &key), (&old, &key), now_ms).unwrap();
         assert!(!may_sign_cas(&old) && may_sign_cas(&renewed));
 
@@ -144,10 +142,8 @@ mod tests {
         };
         let mut roots = RootCertStore::empty();
         roots.add(renewed.into()).unwrap();
-        let (early, late) = (
-            node.sign(&old, &key).unwrap().into(),
-            node.sign(&next, &next_key).unwrap().into(),
-        );
+        let early = node.sign(&old, &key).unwrap().into();
+        let late = node.sign(&next, &next_key).unwrap().into();
         verify_chain(&early, &[], &roots, now).unwrap();
         verify_chain(&late, &[], &roots, now).unwrap_err();
         verify_chain(&late, &[link.into()], &roots, now).unwrap();

@@ -23,8 +23,8 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
 use serde::{Deserialize, Serialize};
-use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::node::common_name;
 use super::{NodeCertificate, Stage, Step};
 
 /// Maximum size of the file, in bytes: five times what it has at most.
@@ -139,17 +139,15 @@ impl Generation {
     /// What leads from this CA to earlier ones, in DER: for each rotation the cross-certificate, and
     /// the CA that has signed it, which a client with only its digest needs.
     fn chain(&self) -> impl Iterator<Item = Vec<u8>> {
-        let lines = self.ca.lines().filter_map(|it| it.strip_prefix(CHAIN));
-        lines.filter_map(|it| BASE64.decode(it.as_bytes()).ok())
+        let lines = self.ca.lines().filter_map(|line| line.strip_prefix(CHAIN));
+        lines.filter_map(|line| BASE64.decode(line.as_bytes()).ok())
     }
 
     /// Cross-signs the CA of `next`. Whoever trusts this CA then accepts the servers of that one, but
     /// not the other way round.
-    fn vouch_for(&self, next: &mut Self, earlier: impl Iterator<Item = Vec<u8>>) -> Option<()> {
-        let key = |it: &Self| KeyPair::from_pem(it.ca_key.expose()).ok();
-        let der = next.ca_der();
-        let (_, parsed) = X509Certificate::from_der(&der).ok()?;
-        let name = parsed.subject().iter_common_name().next()?.as_str().ok()?;
+    fn vouch_for(&self, next: &mut Self, earlier: Vec<Vec<u8>>) -> Option<()> {
+        let key = |generation: &Self| KeyPair::from_pem(generation.ca_key.expose()).ok();
+        let name = common_name(&next.ca_der())?;
         // By default it is valid at any time, as a trusted CA is.
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -162,7 +160,7 @@ impl Generation {
         let chain = [cross.der().to_vec(), self.ca_der()].into_iter();
         let chain = chain.chain(earlier).take(VOUCHING_MAX * 2);
         let lines: Vec<_> = chain
-            .map(|it| [CHAIN, &BASE64.encode(&it)].concat())
+            .map(|der| [CHAIN, &BASE64.encode(&der)].concat())
             .collect();
         next.ca = format!(
             "{}\n{}\n",
@@ -192,7 +190,8 @@ impl Generation {
     /// Returns a certificate for `name` and its new key. `None` if the CA or its key is damaged.
     fn sign(&self, name: &str, now_ms: u64) -> Option<CertificateAndKey> {
         let ca_key = PrivatePkcs8KeyDer::from_pem_slice(self.ca_key.expose().as_bytes()).ok()?;
-        let (ca, key) = (self.ca_der(), new_key().ok()?);
+        let ca = self.ca_der();
+        let key = new_key().ok()?;
         let certificate = NodeCertificate {
             name,
             public_key: key.public_key_raw(),
@@ -211,14 +210,14 @@ impl Generation {
 
     fn check(&self) -> Result<(), &'static str> {
         let is_token = |token: &Secret| token.expose().parse::<NodeId>().is_ok();
-        let stated = self.ca.lines().find_map(|it| it.strip_prefix(CHECKSUM));
+        let stated = self.ca.lines().find_map(|line| line.strip_prefix(CHECKSUM));
         if self.sign("check", 0).is_none() {
             Err("has a damaged CA, or a key that is not that of its CA")
         } else if ![16, 24, 32].contains(&self.gossip_key_bytes().len()) {
             Err("has a gossip key that is not 16, 24 or 32 bytes in base64")
         } else if !is_token(&self.management_token) || !is_token(&self.server_token) {
             Err("has a token that is no UUID")
-        } else if stated.is_some_and(|it| it != self.checksum()) {
+        } else if stated.is_some_and(|stated| stated != self.checksum()) {
             Err("does not match its checksum, so it was damaged or edited; copy the file again")
         } else {
             Ok(())
@@ -245,14 +244,16 @@ impl ClusterSecret {
             return Err("is larger than 64 KiB; check that it is the right file".to_owned());
         }
         let text = decode_text(bytes).map_err(|error| error.to_string())?;
-        let parsed = serde_json::from_str::<Self>(&text).ok();
-        let secret = parsed.filter(|it| it.version == VERSION).ok_or_else(|| {
-            format!(
-                "{}; use the cluster's file as `quorate secure-join` wrote it (`init` is only for \
-                 a new cluster)",
-                why_unreadable(&text)
-            )
-        })?;
+        let secret = match serde_json::from_str::<Self>(&text) {
+            Ok(secret) if secret.version == VERSION => secret,
+            _ => {
+                return Err(format!(
+                    "{}; use the cluster's file as `quorate secure-join` wrote it (`init` is only \
+                     for a new cluster)",
+                    why_unreadable(&text)
+                ));
+            }
+        };
         secret.generations().try_for_each(Generation::check)?;
         Ok(secret)
     }
@@ -268,7 +269,7 @@ impl ClusterSecret {
     /// Whether every user of this machine may read or change the file at `path`.
     pub fn is_exposed(path: &Path) -> bool {
         let metadata = path.metadata();
-        metadata.is_ok_and(|it| it.permissions().mode() & 0o006 != 0)
+        metadata.is_ok_and(|metadata| metadata.permissions().mode() & 0o006 != 0)
     }
 
     /// The text of the file.
@@ -300,7 +301,11 @@ impl ClusterSecret {
 
     /// The trusted generations, the active one first.
     fn generations(&self) -> impl Iterator<Item = &Generation> {
-        let previous = self.previous.iter().filter(|_| self.step() != Step::Done);
+        let previous = if self.step() == Step::Done {
+            None
+        } else {
+            self.previous.as_ref()
+        };
         std::iter::once(&self.active)
             .chain(&self.next)
             .chain(previous)
@@ -308,9 +313,10 @@ impl ClusterSecret {
 
     /// The generation whose tokens this server sends.
     pub fn in_use(&self) -> &Generation {
-        let previous = self.previous.as_ref();
-        let previous = previous.filter(|_| self.step() == Step::Received);
-        previous.unwrap_or(&self.active)
+        match &self.previous {
+            Some(previous) if self.step() == Step::Received => previous,
+            _ => &self.active,
+        }
     }
 
     /// The tokens that servers accept from each other.
@@ -325,9 +331,11 @@ impl ClusterSecret {
 
     /// Former management tokens. The leader deletes them, also after a restore has revived one.
     pub fn retired_tokens(&self) -> impl Iterator<Item = &Secret> {
-        let previous = self.previous.iter().filter(|_| self.step() == Step::Done);
-        let previous = previous.map(|previous| &previous.management_token);
-        previous.chain(&self.retired_tokens)
+        let latest = match &self.previous {
+            Some(previous) if self.step() == Step::Done => Some(&previous.management_token),
+            _ => None,
+        };
+        latest.into_iter().chain(&self.retired_tokens)
     }
 
     /// What the keys of backups are derived from; the first one encrypts. The file remembers former
@@ -359,7 +367,7 @@ impl ClusterSecret {
     /// The checksum of each set of credentials, by the digest of its CA.
     pub fn checksums(&self) -> BTreeMap<String, String> {
         self.generations()
-            .map(|it| (it.digest(), it.checksum()))
+            .map(|trusted| (trusted.digest(), trusted.checksum()))
             .collect()
     }
 
@@ -380,7 +388,9 @@ impl ClusterSecret {
     /// The keys under which a join token with this digest counts, starting with that for a new token.
     /// So a token ends with the CA under which it was created.
     pub fn token_keys(&self, digest: [u8; 32]) -> Vec<[u8; 32]> {
-        self.generations().map(|it| it.mark(digest)).collect()
+        self.generations()
+            .map(|trusted| trusted.mark(digest))
+            .collect()
     }
 
     /// Signs a certificate for `name`, with a key that is never stored.
@@ -398,29 +408,38 @@ impl ClusterSecret {
     /// Replaces the credentials. The file keeps the present ones as `previous`, because the servers
     /// need them until all have the new ones.
     pub fn rotate(&mut self, is_stolen: bool) -> Result<(), String> {
-        // A thief has the added credentials too.
-        let added = self.next.clone().filter(|_| !is_stolen);
-        let next = added.map_or_else(Generation::new, Ok);
-        let mut next = next.map_err(|error| error.to_string())?;
-        let ends_earlier_cas = is_stolen || self.previous_was_stolen;
-        let earlier = self.chain().filter(|_| !ends_earlier_cas);
+        let mut next = match &self.next {
+            // A thief has the added credentials too.
+            Some(added) if !is_stolen => added.clone(),
+            _ => Generation::new().map_err(|error| error.to_string())?,
+        };
+        let earlier = if is_stolen || self.previous_was_stolen {
+            Vec::new()
+        } else {
+            self.chain().collect()
+        };
         let vouched = self.active.vouch_for(&mut next, earlier);
         vouched.ok_or("the CA cannot sign the new one")?;
-        let unused = self.next.take().filter(|_| is_stolen);
+        let added = self.next.take();
+        let unused = if is_stolen { added } else { None };
         let replaced = std::mem::replace(&mut self.active, next);
         for retired in self.previous.replace(replaced).into_iter().chain(unused) {
             self.retired_tokens.insert(0, retired.management_token);
         }
         self.retired_tokens.truncate(RETIRED_MAX);
-        (self.previous_was_stolen, self.reached) = (is_stolen, None);
+        self.previous_was_stolen = is_stolen;
+        self.reached = None;
         Ok(())
     }
 }
 
 impl Signer for ClusterSecret {
     fn theft_ended_by(&self) -> Option<[u8; 32]> {
-        let has_ended = self.previous_was_stolen && self.step() == Step::Done;
-        has_ended.then(|| sha256(self.active.digest().as_bytes()))
+        if self.previous_was_stolen && self.step() == Step::Done {
+            Some(sha256(self.active.digest().as_bytes()))
+        } else {
+            None
+        }
     }
 }
 
@@ -460,7 +479,7 @@ fn why_unreadable(text: &str) -> &'static str {
     let decoded = BASE64.decode(packed.as_bytes());
     match serde_json::from_str::<serde_json::Value>(text) {
         _ if packed.is_empty() => "is empty",
-        _ if decoded.is_ok_and(|it| it.starts_with(b"{")) => "is in base64",
+        _ if decoded.is_ok_and(|bytes| bytes.starts_with(b"{")) => "is in base64",
         Err(error) if error.is_eof() => "is cut short",
         Err(_) if text.contains("\"ca_key\"") => "has other text before, in or after the secret",
         _ => "is not a secret file that this version can read",
@@ -482,7 +501,7 @@ mod tests {
 
     /// Whether a server with the file `verifier` accepts one with the file `signer`.
     fn accepts(verifier: &ClusterSecret, signer: &ClusterSecret, at_ms: u64) -> bool {
-        let issue = |it: &ClusterSecret| it.sign_server("server.dc1.consul", NOW_MS).unwrap();
+        let issue = |file: &ClusterSecret| file.sign_server("server.dc1.consul", NOW_MS).unwrap();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(issue(verifier).server_cas.into_iter().map(Into::into));
         let at = UnixTime::since_unix_epoch(Duration::from_millis(at_ms));
@@ -587,7 +606,8 @@ mod tests {
 
     #[test]
     fn keys_of_join_tokens_are_pinned_and_end_with_their_ca() {
-        let (first, digest) = (ClusterSecret::new().unwrap(), [7; 32]);
+        let first = ClusterSecret::new().unwrap();
+        let digest = [7; 32];
         assert_eq!(first.token_keys(digest), [digest]);
         let switched = rotated(&first, false);
         let key = switched.token_keys(digest)[0];
@@ -606,17 +626,24 @@ mod tests {
 
     #[test]
     fn server_certificate_allows_for_clocks_that_are_72_hours_off() {
-        let it = ClusterSecret::new().unwrap();
+        let secret = ClusterSecret::new().unwrap();
         for (hours, is_accepted) in [(71, true), (73, false)] {
-            assert_eq!(accepts(&it, &it, NOW_MS + hours * HOUR_MS), is_accepted);
-            assert_eq!(accepts(&it, &it, NOW_MS - hours * HOUR_MS), is_accepted);
+            assert_eq!(
+                accepts(&secret, &secret, NOW_MS + hours * HOUR_MS),
+                is_accepted
+            );
+            assert_eq!(
+                accepts(&secret, &secret, NOW_MS - hours * HOUR_MS),
+                is_accepted
+            );
         }
     }
 
     #[test]
     fn damaged_secret_file_is_refused() {
-        let [it, other] = [(); 2].map(|()| ClusterSecret::new().unwrap());
-        let file = serde_json::to_value(&it).unwrap();
+        let secret = ClusterSecret::new().unwrap();
+        let other = ClusterSecret::new().unwrap();
+        let file = serde_json::to_value(&secret).unwrap();
         for (field, value, wanted) in [
             ("ca", other.active.ca.as_str(), "damaged CA"),
             ("ca_key", "hunter2", "damaged CA"),
@@ -636,15 +663,16 @@ mod tests {
 
     #[test]
     fn changed_part_is_refused_also_after_a_rotation_unless_the_file_has_no_checksum() {
-        let [first, other] = [(); 2].map(|()| ClusterSecret::new().unwrap());
+        let first = ClusterSecret::new().unwrap();
+        let other = ClusterSecret::new().unwrap();
         let other = serde_json::to_value(other.active).unwrap();
         let parse = |file: &serde_json::Value| ClusterSecret::parse(file.to_string().as_bytes());
-        for it in [rotated(&first, false), first] {
+        for secret in [rotated(&first, false), first] {
             for field in ["gossip_key", "management_token", "server_token"] {
-                let mut file = serde_json::to_value(&it).unwrap();
+                let mut file = serde_json::to_value(&secret).unwrap();
                 file["active"][field] = other[field].clone();
                 assert!(parse(&file).unwrap_err().contains("checksum"), "{field}");
-                file["active"]["ca"] = it.active.ca_pem().into();
+                file["active"]["ca"] = secret.active.ca_pem().into();
                 parse(&file).unwrap();
             }
         }

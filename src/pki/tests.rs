@@ -15,7 +15,8 @@ fn issue(file: &ClusterSecret) -> Issued {
 
 /// Whether a joiner that has the digest of `known` accepts a server that has `file` and shows `chain`.
 fn accepts(known: &ClusterSecret, file: &ClusterSecret, chain: &[Vec<u8>]) -> bool {
-    let (pin, server) = (sha256(&issue(known).server_cas[0]), issue(file));
+    let pin = sha256(&issue(known).server_cas[0]);
+    let server = issue(file);
     let shown = chain.iter().chain(&server.server_cas).cloned();
     let shown: Vec<_> = shown.map(Into::into).collect();
     let name = NAME.try_into().unwrap();
