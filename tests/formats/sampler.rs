@@ -118,7 +118,6 @@ impl<'de> Deserializer<'de> for Sampler<'_> {
         deserialize_option() => visitor.visit_some(self);
         deserialize_unit() => visitor.visit_unit();
         deserialize_unit_struct(_name: &'static str) => visitor.visit_unit();
-        deserialize_newtype_struct(_name: &'static str) => visitor.visit_newtype_struct(self);
         deserialize_seq() => visitor.visit_seq(SeqDeserializer::new([self].into_iter()));
         deserialize_tuple(len: usize) =>
             visitor.visit_seq(SeqDeserializer::new((0..len).map(|index| self.at(index))));
@@ -128,6 +127,22 @@ impl<'de> Deserializer<'de> for Sampler<'_> {
             visitor.visit_map(MapDeserializer::new([(self.at("key"), self)].into_iter()));
         deserialize_struct(_name: &'static str, fields: Names) =>
             visitor.visit_seq(SeqDeserializer::new(fields.iter().map(|field| self.at(field))));
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        if name != "Named" {
+            return visitor.visit_newtype_struct(self);
+        }
+        // Positions mean nothing inside a value with named fields, so one sample of it is enough.
+        let inner = Sampler {
+            path: self.path,
+            search: &RefCell::default(),
+        };
+        visitor.visit_seq(SeqDeserializer::new([inner].into_iter()))
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
