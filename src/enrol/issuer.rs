@@ -27,18 +27,18 @@ use quorate_state::{Applied, Command, EnrolmentCommand};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::admission::refusals::{Refusals, RefusedNode};
+use super::admission::relay::relay;
+use super::admission::repeats::Repeats;
 use super::backoff::Returns;
 use super::decide::Origin;
 use super::duties::Records;
-use super::majority::{Comparison, Digests};
+use super::groups::review::Findings;
 use super::message::{self, Caller, Proof, Request};
 use super::policy::{Policies, Policy};
-use super::refusals::{Refusals, RefusedNode};
-use super::relay::relay;
 use super::remedy;
-use super::repeats::Repeats;
 use super::response::{self, Details, Grant, Reply, Response};
-use super::review::Findings;
+use super::rights::majority::{Comparison, Digests};
 use super::rules::{Denial, refused};
 
 /// Maximum number of open enrolments. Each may hold 64 KiB.
@@ -118,7 +118,7 @@ pub struct Issuer {
     /// See [`Self::tell_nodes`].
     pub(super) has_news: AtomicBool,
     pub(super) is_asked_for_stage: AtomicBool,
-    pub rereads: super::rereads::Rereads,
+    pub rereads: super::rotation::rereads::Rereads,
     reduced_by_reload: AtomicUsize,
 }
 
@@ -167,7 +167,7 @@ impl Issuer {
             reviews: Mutex::default(),
             has_news: AtomicBool::new(false),
             is_asked_for_stage: AtomicBool::new(false),
-            rereads: super::rereads::Rereads::default(),
+            rereads: super::rotation::rereads::Rereads::default(),
             reduced_by_reload: AtomicUsize::new(0),
         });
         issuer.admit_nodes()?;

@@ -6,6 +6,7 @@
 mod edit;
 mod invitation;
 mod members;
+pub(crate) mod review;
 mod rule;
 #[cfg(test)]
 mod testing;

@@ -1,5 +1,7 @@
 //! Carries out what an operator asks about enrolment. The caller has checked the permission.
 
+mod readmission;
+
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -23,8 +25,8 @@ use quorate_state::{Applied, State};
 use serde_json::{Value, json};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::duties::lacks_ca;
-use super::{Issuer, Server};
+use crate::duties::lacks_ca;
+use crate::{Issuer, Server};
 
 /// The longest life of a join token, as in kubeadm by default.
 const TOKEN_TTL_MAX: Duration = Duration::from_hours(24);

@@ -10,8 +10,8 @@ use quorate_base::types::NodeId;
 use quorate_state::enrolment::{Change, Meeting, Method, Record};
 use tokio::time::timeout;
 
-use super::message::{Caller, Request};
-use super::{Issuer, Server};
+use crate::message::{Caller, Request};
+use crate::{Issuer, Server};
 
 /// How long after their last meeting the newcomer leaves the name to its owner. Chosen: a physical machine
 /// may take ten minutes to reboot.
@@ -40,14 +40,14 @@ fn newcomers_after(known: Option<&Meeting>, newcomer: NodeId, now_ms: u64) -> Op
 }
 
 impl Issuer {
-    pub(super) fn has_met_owner(&self, request: &Request) -> bool {
+    pub(crate) fn has_met_owner(&self, request: &Request) -> bool {
         let state = self.raft.shared_state();
         let meeting = state.meeting(request.name.as_str());
         meeting.is_some_and(|meeting| has_met(meeting, request.node_id, self.clock.earliest_ms()))
     }
 
     /// Follows a refusal for a name that is in use.
-    pub(super) async fn meet_owner(&self, server: &impl Server, request: &Request) -> Option<()> {
+    pub(crate) async fn meet_owner(&self, server: &impl Server, request: &Request) -> Option<()> {
         let (state, name) = (self.raft.shared_state(), request.name.as_str());
         // A pod never returns, and with `auto_encrypt` a record holds no name back.
         let may_return = |owner: &&Record| {
@@ -68,7 +68,7 @@ impl Issuer {
     }
 
     /// A machine that goes on under a new name is not rebooting, so nobody has to wait for its earlier one.
-    pub(super) async fn end_meeting(&self, server: &impl Server, caller: &Caller) -> Option<()> {
+    pub(crate) async fn end_meeting(&self, server: &impl Server, caller: &Caller) -> Option<()> {
         let (state, name) = (self.raft.shared_state(), caller.former_name.as_ref()?);
         let mut meeting = state.meeting(name.as_str())?.clone();
         if !meeting.newcomers.is_empty() && caller.former_key.as_ref() == Some(&meeting.owner) {

@@ -19,9 +19,9 @@ use quorate_state::enrolment::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::decide::{Candidate, Holder, Lists, Origin, Refusal};
-use super::inventory::{Inventory, Reader};
-use super::{Issuer, Policy, Server, remedy};
+use crate::decide::{Candidate, Holder, Lists, Origin, Refusal};
+use crate::inventory::{Inventory, Reader};
+use crate::{Issuer, Policy, Server, remedy};
 
 const TICK: Duration = Duration::from_secs(1);
 /// How often the leader looks whether the review of a group is due. That visits every record.
@@ -50,7 +50,7 @@ struct Node {
 
 /// What the last review of a group has found.
 #[derive(Debug, Default)]
-pub(super) struct Findings {
+pub(crate) struct Findings {
     at_ms: u64,
     /// Each node as it was then, and why it did not meet the rule.
     nodes: BTreeMap<NodeName, (Node, Option<Refusal>)>,
@@ -96,7 +96,7 @@ impl Node {
 
 impl Issuer {
     /// Runs until the agent stops. A reload begins all reviews anew.
-    pub(super) async fn run_reviews(&self, server: &impl Server) {
+    pub(crate) async fn run_reviews(&self, server: &impl Server) {
         loop {
             sleep_to_tick(TICK).await;
             lock(&self.reviews).clear();
@@ -347,7 +347,7 @@ impl Issuer {
     }
 
     /// When a node last met the rule of its group in a review, and what any review has found against it.
-    pub(super) fn last_review(&self, name: &NodeName) -> (Option<u64>, Option<Warning>) {
+    pub(crate) fn last_review(&self, name: &NodeName) -> (Option<u64>, Option<Warning>) {
         let (mut passed_ms, mut warning) = (None, None);
         for findings in lock(&self.reviews).values() {
             match findings.nodes.get(name) {

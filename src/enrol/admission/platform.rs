@@ -9,15 +9,15 @@ use quorate_base::log::warn;
 use quorate_config::Platform;
 use tokio::time::Instant;
 
-use super::decide::Admitted;
-use super::rules::{Denial, refused};
-use super::{Issuer, Server};
+use crate::decide::Admitted;
+use crate::rules::{Denial, refused};
+use crate::{Issuer, Server};
 
 type Verdict = Result<Admitted, Denial>;
 
 impl Issuer {
     /// Carries out `Operation::Verify`.
-    pub(super) async fn verify_here(&self, operation: &Operation) -> Verdict {
+    pub(crate) async fn verify_here(&self, operation: &Operation) -> Verdict {
         let Operation::Verify {
             platform,
             bearer,
@@ -33,7 +33,7 @@ impl Issuer {
     }
 
     /// Asks one other server at most, and none if the platform throttles, because they share its quota.
-    pub(super) async fn verify_anywhere(
+    pub(crate) async fn verify_anywhere(
         &self,
         server: &impl Server,
         operation: Operation,
@@ -59,7 +59,7 @@ impl Issuer {
         theirs
     }
 
-    pub(super) fn with_time_to_return(&self, mut denial: Denial) -> Denial {
+    pub(crate) fn with_time_to_return(&self, mut denial: Denial) -> Denial {
         if !denial.failure.is_refusal() {
             denial.retry_after = Some(lock(&self.returns).next_pause());
         }

@@ -12,12 +12,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::message::{Caller, Request};
-use super::response::Reply;
-use super::{Issuer, Server};
+use crate::message::{Caller, Request};
+use crate::response::Reply;
+use crate::{Issuer, Server};
 
 /// The follower's side. Returns `None` if the leader does not answer.
-pub(super) async fn relay(
+pub(crate) async fn relay(
     server: &impl Server,
     leader: SocketAddr,
     enrolment: (&Request, &[u8; 32], &Caller),
@@ -30,7 +30,7 @@ pub(super) async fn relay(
 
 impl Issuer {
     /// The leader's side.
-    pub(super) async fn answer_relayed(
+    pub(crate) async fn answer_relayed(
         &self,
         server: &impl Server,
         relayed: &Secret,

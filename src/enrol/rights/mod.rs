@@ -2,6 +2,8 @@
 //!
 //! While it is uncertain which rule admits a node, the node gains no right, and is asked to renew.
 
+pub(crate) mod majority;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_api::NodeError;
@@ -12,8 +14,8 @@ use quorate_state::State;
 use quorate_state::acl::{Acls, Change};
 use quorate_state::enrolment::{Basis, Enrolment, Method, Record};
 
-use super::decide::RuleSet;
-use super::{Issuer, Policy, Server};
+use crate::decide::RuleSet;
+use crate::{Issuer, Policy, Server};
 
 /// How many tokens are changed in one round, because each change wakes all blocking queries.
 const CHANGES_MAX: usize = 100;

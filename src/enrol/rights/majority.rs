@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{Issuer, Server};
+use crate::{Issuer, Server};
 
 /// How long the settings may differ before a server warns or hands over. Chosen: longer than a reload
 /// of all servers takes.
@@ -61,7 +61,7 @@ struct Situation {
 
 /// What this server has found out about its settings.
 #[derive(Debug, Default)]
-pub(super) struct Comparison {
+pub(crate) struct Comparison {
     /// The situation in which a majority was seen to share them.
     shared: Option<Situation>,
     /// What differs, and since when.
@@ -69,7 +69,7 @@ pub(super) struct Comparison {
 }
 
 impl Issuer {
-    pub(super) fn digests(&self) -> Digests {
+    pub(crate) fn digests(&self) -> Digests {
         let settings = &self.policy.of_files().settings.secure_join;
         let rules = settings
             .rules
@@ -87,7 +87,7 @@ impl Issuer {
 
     /// Whether this server may apply its rules to the nodes that have enrolled. It asks the voters
     /// in each new [`Situation`], until a majority has agreed.
-    pub(super) async fn compare_settings(&self, server: &impl Server, is_leader: bool) -> bool {
+    pub(crate) async fn compare_settings(&self, server: &impl Server, is_leader: bool) -> bool {
         let status = self.raft.status();
         let servers = self.gossip.servers();
         let now = Situation {
@@ -131,7 +131,7 @@ impl Issuer {
     }
 
     /// Whether a majority was seen to share this server's present settings.
-    pub(super) fn has_shared_settings(&self) -> bool {
+    pub(crate) fn has_shared_settings(&self) -> bool {
         let own = self.digests();
         lock(&self.comparison)
             .shared

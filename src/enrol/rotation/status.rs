@@ -11,8 +11,8 @@ use quorate_state::enrolment::Record;
 use quorate_state::{SERF_HEALTH, State};
 use serde::{Deserialize, Serialize};
 
-use super::issuer::JOINING_MS;
-use super::{Chore, Issuer};
+use crate::issuer::JOINING_MS;
+use crate::{Chore, Issuer};
 
 /// The body of `/v1/secure-join/status`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -81,7 +81,7 @@ impl Status {
 
 impl Issuer {
     /// Where this server's secret file stands. Only a rotation makes anybody ask.
-    pub(super) fn tell_stage(&self) -> Stage {
+    pub(crate) fn tell_stage(&self) -> Stage {
         self.is_asked_for_stage.store(true, Ordering::Relaxed);
         self.tls.secret().map_or_default(|secret| secret.stage())
     }
@@ -92,7 +92,7 @@ impl Issuer {
     }
 
     /// A status with only the servers, and without what only each of them can tell.
-    pub(super) fn servers_status(&self) -> Status {
+    pub(crate) fn servers_status(&self) -> Status {
         let peers = self.raft.status().peers.into_iter();
         let mut servers: BTreeMap<_, _> = peers
             .map(|row| (row.peer.name, row.peer.rpc_addr))
@@ -130,7 +130,7 @@ impl Issuer {
         names
     }
 
-    pub(super) fn status(&self) -> Status {
+    pub(crate) fn status(&self) -> Status {
         let mut status = Status {
             unenrolled: self.unenrolled(),
             next: self.next_chore(),
@@ -151,7 +151,7 @@ impl Issuer {
 
     /// This server's member list may be wrong, so a node also counts as running while it passes in
     /// the catalog. So does one that has just enrolled, and that gossip does not know yet.
-    pub(super) fn is_running(&self, state: &State, record: &Record) -> bool {
+    pub(crate) fn is_running(&self, state: &State, record: &Record) -> bool {
         let name = record.name.as_str();
         let mut named = self.gossip.named(name);
         named.retain(|member| record.is_revoked || !state.has_lost_name(&member.info));

@@ -5,13 +5,13 @@ use quorate_state::State;
 use quorate_state::enrolment::{Contact, Digest, Record};
 use serde_json::{Value, json};
 
-use super::admin::id_of;
-use super::{Issuer, Policy};
+use crate::admin::id_of;
+use crate::{Issuer, Policy};
 
 impl Issuer {
     /// The field `AdmittedAgainBy` of a node: a group with one of its tokens, or a one-time join token that
     /// has uses left. `None` if revoking the node keeps its machine out.
-    pub(super) fn admitted_again_by(&self, state: &State, record: &Record) -> Option<Value> {
+    pub(crate) fn admitted_again_by(&self, state: &State, record: &Record) -> Option<Value> {
         let policy = self.policy.current();
         let Some(contact) = state.contact(record.name.as_str()) else {
             // Backups do not say which token a node has, so it may be any of its group's.

@@ -3,7 +3,7 @@
 use quorate_base::types::NodeName;
 use quorate_state::enrolment::{Class, Enrolment, Method, RECORDS_MAX, Record};
 
-use super::decide::Holder;
+use crate::decide::Holder;
 
 /// From this number of records on, old ones make room. Enrolments that are decided at the same time
 /// pick the same old records, so they need a margin below the limit.
@@ -12,7 +12,7 @@ const CROWDED: usize = RECORDS_MAX - 500;
 const EVICTED_MAX: usize = 1_000;
 
 /// The oldest records of nodes that do not run, as many as the table would have too many with `new`.
-pub(super) fn make_room(
+pub(crate) fn make_room(
     enrolment: &Enrolment,
     new: &Record,
     holder: impl Fn(&NodeName) -> Holder,

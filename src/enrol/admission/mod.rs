@@ -1,5 +1,12 @@
 //! Gathers the facts for the decision about one request, and writes the result.
 
+mod name_conflicts;
+mod platform;
+pub(crate) mod refusals;
+pub(crate) mod relay;
+pub(crate) mod repeats;
+mod room;
+
 use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER;
@@ -16,16 +23,16 @@ use quorate_state::enrolment::{
 };
 use quorate_state::{Applied, SERF_HEALTH};
 
-use super::decide::{Admitted, Candidate, Claim, Holder, Lists, Origin, Refusal, Rule, Step};
-use super::inventory::{Reader, Turn};
-use super::issuer::{JOINING_MS, check_form};
-use super::message::{Caller, Proof, Request};
-use super::remedy::{self, not_enabled};
-use super::repeats::Run;
-use super::response::Reply;
-use super::room::make_room;
-use super::rules::{Denial, refused};
-use super::{Issuer, Policy, Server};
+use crate::admission::repeats::Run;
+use crate::admission::room::make_room;
+use crate::decide::{Admitted, Candidate, Claim, Holder, Lists, Origin, Refusal, Rule, Step};
+use crate::inventory::{Reader, Turn};
+use crate::issuer::{JOINING_MS, check_form};
+use crate::message::{Caller, Proof, Request};
+use crate::remedy::{self, not_enabled};
+use crate::response::Reply;
+use crate::rules::{Denial, refused};
+use crate::{Issuer, Policy, Server};
 
 impl Issuer {
     pub(super) async fn enrol(

@@ -2,6 +2,9 @@
 //!
 //! Each part is noted in the state after it is done, and may be repeated, so any leader can go on.
 
+pub mod rereads;
+pub(crate) mod status;
+
 use quorate_api::NodeError;
 use quorate_base::log::info;
 use quorate_pki::{HasSecret as _, Step};
@@ -9,7 +12,7 @@ use quorate_state::enrolment::{Change, Group, Milestone, RotationNote};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Issuer, Server};
+use crate::{Issuer, Server};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
