@@ -95,7 +95,7 @@ impl State {
                 self.nodes.bytes() + tables.catalog.bytes() + tables.coordinates.bytes()
             }
             Part::Sessions => tables.sessions.bytes() + tables.locks.bytes(),
-            Part::Access => self.acls.bytes() + self.enrolment.bytes() + self.granted.bytes(),
+            Part::Access => self.acls.bytes() + self.enrolment.bytes(),
             Part::Queries => self.prepared.bytes(),
             Part::Events => tables.events.bytes(),
         }

@@ -6,6 +6,7 @@ use super::{
 };
 
 pub const V0_9: Version = Version::new(0, 9);
+const V0_10: Version = Version::new(0, 10);
 
 /// The previous release. An agent talks to no older one, so the tables do not tell older ones apart.
 pub const OLDEST: Version = V0_9;
@@ -55,22 +56,21 @@ pub fn command_since(command: &Command) -> Version {
             | acl::Change::SetPrimary(_) => V0_9,
         },
         Command::Enrolment(command) => match *command.change {
+            // No leader of 0.10 creates such an admission, so it does not count for `NEWEST_IN_LOG`.
+            enrolment::Change::Admit(ref admission) if admission.needs_named_fields() => V0_10,
             enrolment::Change::AddCa { .. }
             | enrolment::Change::Admit(_)
             | enrolment::Change::AddToken(..)
             | enrolment::Change::DeleteToken(_)
             | enrolment::Change::Revoke(_)
             | enrolment::Change::Forget(_)
-            | enrolment::Change::Replace(_)
             | enrolment::Change::AddGrantingToken(..)
-            | enrolment::Change::ReplaceWithId(..)
             | enrolment::Change::ForgetWithId(..)
-            | enrolment::Change::ReplaceWithContact(..)
             | enrolment::Change::LinkCa { .. }
             | enrolment::Change::SetGroup(..)
             | enrolment::Change::ExtendServerChain(_)
             | enrolment::Change::NoteRotation(_)
-            | enrolment::Change::NoteMeeting(..) => V0_9,
+            | enrolment::Change::NoteNameConflict(..) => V0_9,
         },
         Command::Prepared(write) => match write.0 {
             PreparedWrite::Create(_) | PreparedWrite::Update(_) | PreparedWrite::Delete(_) => V0_9,
@@ -110,7 +110,7 @@ pub(crate) const fn section_since(section: Section) -> Version {
         | Section::CaLinks
         | Section::Groups
         | Section::ServerChain
-        | Section::Namesakes => V0_9,
+        | Section::NameConflicts => V0_9,
     }
 }
 

@@ -134,8 +134,7 @@ impl State {
         state.tables.restores.upload = None;
         state.limits.small_server = None;
         state.version = None;
-        state.contacts = super::enrolment::Contacts::default();
-        state.namesakes = super::enrolment::Namesakes::default();
+        state.enrolment.drop_observations();
         state.ca_links = super::enrolment::CaLinks::default();
         state.acls.lineage = super::acl::Lineage::default();
         to.write_all(&MAGIC)?;
@@ -212,13 +211,8 @@ impl State {
             tables,
             acls,
             enrolment: _,
-            given_cas: _,
-            enrolled_ids: _,
-            granted: _,
-            contacts: _,
             ca_links: _,
             groups: _,
-            namesakes: _,
             server_chain: _,
             limits: _,
             version: _,
@@ -345,8 +339,8 @@ impl State {
     /// the index at which the restore takes effect.
     fn prepare_to_replace(mut self, old: &Self, at: u64, step: &RestoreStep) -> Self {
         let index = at.max(self.last_index().saturating_add(1));
-        (self.contacts, self.ca_links) = (old.contacts.clone(), old.ca_links.clone());
-        self.namesakes = old.namesakes.clone();
+        self.ca_links = old.ca_links.clone();
+        self.enrolment.drop_observations();
         self.settle_access(old, index, step);
         for key in self.kv.keys("", None, &super::View::default()) {
             let query = Query::Key { key: key.clone() };

@@ -18,8 +18,8 @@ use quorate_base::types::duration::millis;
 use quorate_base::types::{JoinTokenText, join_with};
 use quorate_raft::Freshness;
 use quorate_state::enrolment::{
-    Basis, Change, Contact, ContactStatus, Digest, GroupMember, JoinToken, Method, NodeCa, Record,
-    Replacement,
+    Admission, Basis, Change, Contact, ContactStatus, Digest, GroupMember, JoinToken, Method,
+    NodeCa, Record,
 };
 use quorate_state::{Applied, State};
 use serde_json::{Value, json};
@@ -65,9 +65,9 @@ impl Issuer {
             Operation::Tokens => Ok(self.list_tokens()),
             Operation::Revoke(name) => self.revoke(server, name).await,
             Operation::RevokeName(name) => self.revoke_name(server, name).await,
-            Operation::FreeName(name) => self.free(server, name, Replacement::freeing).await,
+            Operation::FreeName(name) => self.free(server, name, Admission::freeing).await,
             Operation::FreeMachine(name) => {
-                let freeing = |old: &Record| Some(Replacement::freeing_machine(old));
+                let freeing = |old: &Record| Some(Admission::freeing_machine(old));
                 self.free(server, name, freeing).await
             }
             Operation::Forget(name) => self.forget(server, name).await,
@@ -154,9 +154,8 @@ impl Issuer {
             let name = name
                 .parse()
                 .map_err(|_invalid| invalid("that is no valid node name"))?;
-            let revoking = Replacement::revoking(name, self.clock.now_ms());
-            self.write(server, Change::Replace(Box::new(revoking)))
-                .await?;
+            let revoking = Admission::revoking(name, self.clock.now_ms());
+            self.write(server, revoking.into()).await?;
         }
         self.revoke(server, name).await
     }
@@ -194,9 +193,11 @@ impl Issuer {
             standing: ContactStatus::Unchecked,
             ..state.contact(name)?.clone()
         };
-        let renewal = Replacement::new(record.clone(), Basis::Record);
-        let id = state.enrolled_id(name)?;
-        Some(Change::ReplaceWithContact(renewal.into(), id, contact))
+        Some(Change::from(Admission {
+            node_id: Some(state.enrolled_id(name)?),
+            contact: Some(contact),
+            ..Admission::new(record.clone(), Basis::Record)
+        }))
     }
 
     /// Where the node of a record was last seen. Another member may have its name, so its id decides.
@@ -213,16 +214,15 @@ impl Issuer {
         &self,
         server: &impl Server,
         name: &str,
-        freeing: fn(&Record) -> Option<Replacement>,
+        freeing: fn(&Record) -> Option<Admission>,
     ) -> Result<Value, NodeError> {
         self.revoke(server, name).await?;
         let state = self.raft.shared_state();
         let revoked = state.enrolment().record(name).filter(|old| old.is_revoked);
         let freeing = revoked.and_then(freeing);
         let freeing = freeing.ok_or_else(|| invalid("the record was changed meanwhile"))?;
-        let renamed = json!(freeing.admission.record.name);
-        let change = Change::Replace(Box::new(freeing));
-        self.write(server, change).await.map(|_| renamed)
+        let renamed = json!(freeing.record.name);
+        self.write(server, freeing.into()).await.map(|_| renamed)
     }
 
     fn nodes(&self) -> Value {

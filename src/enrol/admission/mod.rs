@@ -19,7 +19,7 @@ use quorate_base::tls::sha256;
 use quorate_base::types::{Announcement, Health, JoinTokenText, MemberStatus, NodeId, NodeName};
 use quorate_pki::HasSecret as _;
 use quorate_state::enrolment::{
-    Basis, Change, Contact, ContactStatus, Digest, Method, Replacement, refusal,
+    Admission, Basis, Change, Contact, ContactStatus, Digest, Method, refusal,
 };
 use quorate_state::{Applied, SERF_HEALTH};
 
@@ -51,12 +51,12 @@ impl Issuer {
         if let Some(run) = run {
             lock(&self.repeats).note(run, decided.as_ref().err());
         }
-        let replacement = decided?;
+        let admission = decided?;
         self.end_meeting(server, caller).await;
         let state = self.raft.shared_state();
-        let is_new = !replacement.replaced.is_empty()
+        let is_new = !admission.replaced.is_empty()
             || state.enrolment().record(request.name.as_str()).is_none();
-        let change = self.change_for(server, replacement, request, caller)?;
+        let change = self.change_for(server, admission, request, caller)?;
         let ca = self.active_ca(server).await?;
         self.commit(server, change).await?;
         if is_new {
@@ -79,7 +79,7 @@ impl Issuer {
         request: &Request,
         challenge: &[u8; 32],
         caller: &Caller,
-    ) -> Result<Replacement, Denial> {
+    ) -> Result<Admission, Denial> {
         let policy = self.policy.current();
         let state = self.raft.shared_state();
         let granted = state.granted(request.name.as_str()).cloned();
@@ -119,13 +119,13 @@ impl Issuer {
                     let remedy = "Set another `node_name` on the client, and restart it.";
                     return Err(refused("a server has this name").with_remedy(remedy));
                 }
-                Ok(Step::Admit(replacement)) => {
-                    self.check_rule_is_unchanged(&policy, &replacement)?;
-                    return Ok(replacement);
+                Ok(Step::Admit(admission)) => {
+                    self.check_rule_is_unchanged(&policy, &admission)?;
+                    return Ok(admission);
                 }
                 Ok(Step::FreeName(freeing)) => {
-                    let member = freeing.admission.record.name.clone();
-                    self.commit(server, Change::Replace(freeing.into())).await?;
+                    let member = freeing.record.name.clone();
+                    self.commit(server, freeing.into()).await?;
                     info!(target: "agent.server", %member, "a record has given up its name");
                     continue;
                 }
@@ -160,8 +160,8 @@ impl Issuer {
 
     /// A lookup can take seconds. If the group is narrowed or deleted meanwhile, the command that did so has
     /// not seen this node.
-    fn check_rule_is_unchanged(&self, used: &Policy, decided: &Replacement) -> Result<(), Failure> {
-        let (now, method) = (self.policy.current(), &decided.admission.record.method);
+    fn check_rule_is_unchanged(&self, used: &Policy, decided: &Admission) -> Result<(), Failure> {
+        let (now, method) = (self.policy.current(), &decided.record.method);
         let is_unchanged = now.rule_set.of(method) == used.rule_set.of(method);
         is_unchanged.then_some(()).ok_or_else(rules_changed)
     }
@@ -248,37 +248,41 @@ impl Issuer {
     fn change_for(
         &self,
         server: &impl Server,
-        mut replacement: Replacement,
+        mut admission: Admission,
         request: &Request,
         caller: &Caller,
     ) -> Result<Change, Denial> {
-        let (state, policy) = (self.raft.shared_state(), self.policy.current());
+        let state = self.raft.shared_state();
+        let policy = self.policy.current();
         let holder = |name: &NodeName| self.holder(name, request, caller);
-        let (admission, replaced) = (&mut replacement.admission, &mut replacement.replaced);
-        let (record, basis) = (&admission.record, admission.basis);
+        let record = &admission.record;
+        let basis = admission.basis;
         let now_ms = record.renewed_ms;
         let has_token = record.method != Method::AutoEncrypt
             && server.authorize(&ApiCaller::default())?.is_enforced();
         admission.token =
             has_token.then(|| node_token(request, self.links_for(record, basis), now_ms));
         admission.is_name_in_use = holder(&request.name) == Holder::Other;
-        if replaced.is_empty() && state.enrolment().record(request.name.as_str()).is_none() {
-            *replaced = make_room(state.enrolment(), record, holder);
+        if admission.replaced.is_empty()
+            && state.enrolment().record(request.name.as_str()).is_none()
+        {
+            admission.replaced = make_room(state.enrolment(), record, holder);
         }
         // A stranger must not be able to fill the log with refusals.
-        if let Err(reason) = state.enrolment().without(replaced).check(admission) {
+        if let Err(reason) = state
+            .enrolment()
+            .without(&admission.replaced)
+            .check(&admission)
+        {
             let stored = Refusal::Stored(reason);
             return Err(remedy::refuse(&stored, request, caller, &policy));
         }
-        replacement.server_cas = self.server_cas();
+        admission.server_cas = Some(self.server_cas());
         let earlier = state.contact(request.name.as_str());
         let checked_ms = (basis != Basis::Record).then_some(now_ms);
-        let contact = contact(request, caller, earlier, checked_ms);
-        Ok(Change::ReplaceWithContact(
-            replacement.into(),
-            request.node_id,
-            contact,
-        ))
+        admission.contact = Some(contact(request, caller, earlier, checked_ms));
+        admission.node_id = Some(request.node_id);
+        Ok(admission.into())
     }
 
     /// The name under which a renamed machine can go on, because its join token is spent. A copy of a

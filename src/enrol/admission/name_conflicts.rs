@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_base::log::debug;
 use quorate_base::types::NodeId;
-use quorate_state::enrolment::{Change, Meeting, Method, Record};
+use quorate_state::enrolment::{Change, Method, NameConflict, Record};
 use tokio::time::timeout;
 
 use crate::message::{Caller, Request};
@@ -23,12 +23,16 @@ const PING_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of newcomers that are remembered for one name.
 const NEWCOMERS_MAX: usize = 64;
 
-fn has_met(meeting: &Meeting, newcomer: NodeId, now_ms: u64) -> bool {
+fn has_met(meeting: &NameConflict, newcomer: NodeId, now_ms: u64) -> bool {
     meeting.newcomers.contains(&newcomer) && now_ms < meeting.at_ms.saturating_add(REBOOT_MS)
 }
 
 /// The newcomers to write if the owner answers now. `None` if nothing needs to be written yet.
-fn newcomers_after(known: Option<&Meeting>, newcomer: NodeId, now_ms: u64) -> Option<Vec<NodeId>> {
+fn newcomers_after(
+    known: Option<&NameConflict>,
+    newcomer: NodeId,
+    now_ms: u64,
+) -> Option<Vec<NodeId>> {
     let known = known.filter(|known| now_ms.abs_diff(known.at_ms) < REBOOT_MS);
     let mut newcomers = known.map_or_default(|known| known.newcomers.clone());
     if !newcomers.contains(&newcomer) && newcomers.len() < NEWCOMERS_MAX {
@@ -42,7 +46,7 @@ fn newcomers_after(known: Option<&Meeting>, newcomer: NodeId, now_ms: u64) -> Op
 impl Issuer {
     pub(crate) fn has_met_owner(&self, request: &Request) -> bool {
         let state = self.raft.shared_state();
-        let meeting = state.meeting(request.name.as_str());
+        let meeting = state.name_conflict(request.name.as_str());
         meeting.is_some_and(|meeting| has_met(meeting, request.node_id, self.clock.earliest_ms()))
     }
 
@@ -55,9 +59,9 @@ impl Issuer {
         };
         let owner = state.enrolment().record(name).filter(may_return)?;
         let at_ms = self.clock.now_ms();
-        let meeting = Meeting {
+        let meeting = NameConflict {
             owner: owner.public_key.clone(),
-            newcomers: newcomers_after(state.meeting(name), request.node_id, at_ms)?,
+            newcomers: newcomers_after(state.name_conflict(name), request.node_id, at_ms)?,
             at_ms,
         };
         let answer = timeout(PING_TIMEOUT, self.gossip.answers(state.enrolled_id(name)?));
@@ -70,7 +74,7 @@ impl Issuer {
     /// A machine that goes on under a new name is not rebooting, so nobody has to wait for its earlier one.
     pub(crate) async fn end_meeting(&self, server: &impl Server, caller: &Caller) -> Option<()> {
         let (state, name) = (self.raft.shared_state(), caller.former_name.as_ref()?);
-        let mut meeting = state.meeting(name.as_str())?.clone();
+        let mut meeting = state.name_conflict(name.as_str())?.clone();
         if !meeting.newcomers.is_empty() && caller.former_key.as_ref() == Some(&meeting.owner) {
             meeting.newcomers.clear();
             self.note_meeting(server, name.as_str(), meeting).await;
@@ -78,8 +82,8 @@ impl Issuer {
         Some(())
     }
 
-    async fn note_meeting(&self, server: &impl Server, name: &str, meeting: Meeting) {
-        let change = Change::NoteMeeting(name.to_owned(), meeting);
+    async fn note_meeting(&self, server: &impl Server, name: &str, meeting: NameConflict) {
+        let change = Change::NoteNameConflict(name.to_owned(), meeting);
         if let Err(error) = self.change(server, change).await {
             debug!(target: "agent.server", %error, "cannot record a namesake");
         }
@@ -93,7 +97,7 @@ mod tests {
     #[test]
     fn meeting_counts_for_the_time_of_a_reboot_and_is_written_once_a_minute() {
         let [first, second] = [1, 2].map(NodeId::new);
-        let meeting = Meeting {
+        let meeting = NameConflict {
             owner: Vec::new(),
             newcomers: newcomers_after(None, first, 0).unwrap(),
             at_ms: 0,

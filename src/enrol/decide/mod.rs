@@ -20,9 +20,7 @@ use std::sync::Arc;
 use quorate_base::acl::NodeRights;
 use quorate_base::types::NodeName;
 use quorate_directory::MachineList;
-use quorate_state::enrolment::{
-    Basis, Digest, Enrolment, GroupMember, Method, Record, Replacement,
-};
+use quorate_state::enrolment::{Admission, Basis, Digest, Enrolment, GroupMember, Method, Record};
 use serde::{Deserialize, Serialize};
 
 pub use conditions::Condition;
@@ -153,9 +151,9 @@ impl Admitted {
 #[derive(Debug)]
 pub enum Step {
     /// The candidate's record.
-    Admit(Replacement),
+    Admit(Admission),
     /// A record that loses its name. The leader then decides again.
-    FreeName(Replacement),
+    FreeName(Admission),
 }
 
 /// Why a candidate stays out, or why a node does not meet a rule.
@@ -267,7 +265,7 @@ impl<R: Records> Situation<'_, R> {
 
     /// Compares a running node with the rule of its own group, or of the group whose token it has shown.
     /// Returns the record to write, which keeps the node's key and token.
-    pub fn review(&self, node: &Candidate<'_>, group: &str) -> Result<Replacement, Refusal> {
+    pub fn review(&self, node: &Candidate<'_>, group: &str) -> Result<Admission, Refusal> {
         let conditions = self.conditions(group).ok_or(Refusal::NoToken)?;
         let admitted = self.place(conditions, node)?;
         self.make_way(node, admitted, Basis::Verified)
@@ -281,7 +279,7 @@ impl<R: Records> Situation<'_, R> {
                 };
                 let own = self.renewable(node).filter(has_moved).ok_or(refusal)?;
                 let admitted = Admitted::new(own.method.clone(), String::new());
-                Ok(Replacement::new(node.record(admitted), Basis::Record))
+                Ok(Admission::new(node.record(admitted), Basis::Record))
             })
     }
 

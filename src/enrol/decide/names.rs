@@ -1,7 +1,7 @@
 //! Who gets a name, and which records make way for a new one.
 
 use quorate_directory::{RunningMachine, Verdict};
-use quorate_state::enrolment::{Basis, GroupMember, Method, Record, Replacement};
+use quorate_state::enrolment::{Admission, Basis, GroupMember, Method, Record};
 
 use super::{Admitted, Candidate, Holder, Records, Refusal, Situation, Step, check_not_revoked};
 
@@ -21,7 +21,7 @@ impl<R: Records> Situation<'_, R> {
         candidate: &Candidate<'_>,
         admitted: Admitted,
         basis: Basis,
-    ) -> Result<Replacement, Refusal> {
+    ) -> Result<Admission, Refusal> {
         let new = candidate.record(admitted);
         let named = self.records.named(&new.name);
         let mut others = self.records.of_machine(&new.public_key, &new.instance);
@@ -46,9 +46,9 @@ impl<R: Records> Situation<'_, R> {
         }
         new.check_beside(&staying, is_in_use(&new.name))
             .map_err(Refusal::Stored)?;
-        Ok(Replacement {
+        Ok(Admission {
             replaced: replaced.into_iter().cloned().collect(),
-            ..Replacement::new(new, basis)
+            ..Admission::new(new, basis)
         })
     }
 
@@ -56,16 +56,14 @@ impl<R: Records> Situation<'_, R> {
     pub(super) fn take_name(
         &self,
         candidate: &Candidate<'_>,
-        replacement: Replacement,
+        admission: Admission,
     ) -> Result<Step, Refusal> {
         let owner = self.records.named(candidate.name);
-        let Some(owner) = owner.filter(|old| !old.is_same_machine(&replacement.admission.record))
-        else {
-            return Ok(Step::Admit(replacement));
+        let Some(owner) = owner.filter(|old| !old.is_same_machine(&admission.record)) else {
+            return Ok(Step::Admit(admission));
         };
-        let free = |record| Replacement::freeing(record).map(Step::FreeName);
-        let is_reserved =
-            !candidate.has_owner_left && is_other_group(owner, &replacement.admission.record);
+        let free = |record| Admission::freeing(record).map(Step::FreeName);
+        let is_reserved = !candidate.has_owner_left && is_other_group(owner, &admission.record);
         let absence = self
             .absence(owner, candidate)
             .and_then(|absence| match absence {
@@ -77,11 +75,11 @@ impl<R: Records> Situation<'_, R> {
         match absence {
             // The machine keeps its record, so that it can still be revoked.
             Ok(Absence::SwitchedOff) if let Some(step) = free(owner) => Ok(step),
-            Ok(_) => Ok(Step::Admit(replacement)),
+            Ok(_) => Ok(Step::Admit(admission)),
             // A renamed machine frees its earlier name while it waits. Otherwise two machines that swap
             // their names would wait for each other.
             Err(refusal) => {
-                let mut own = replacement.replaced.iter().filter(|old| *old != owner);
+                let mut own = admission.replaced.iter().filter(|old| *old != owner);
                 let earlier = own.find(|old| !old.has_lost_name() && refusal.awaits_name());
                 earlier.and_then(free).ok_or(refusal)
             }

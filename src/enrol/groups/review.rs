@@ -14,9 +14,7 @@ use quorate_base::log::{debug, info};
 use quorate_base::types::{FleetInterval, MemberStatus, NodeId, NodeName, Warning, short_list};
 use quorate_directory::MachineList;
 use quorate_state::State;
-use quorate_state::enrolment::{
-    Change, Class, Contact, ContactStatus, Digest, Record, Replacement,
-};
+use quorate_state::enrolment::{Admission, Change, Class, Contact, ContactStatus, Digest, Record};
 use tokio::time::{Instant, sleep};
 
 use crate::decide::{Candidate, Holder, Lists, Origin, Refusal};
@@ -278,9 +276,9 @@ impl Issuer {
         server: &impl Server,
         state: &State,
         node: &Node,
-        mut replacement: Replacement,
+        mut admission: Admission,
     ) -> Result<(), NodeError> {
-        let record = &replacement.admission.record;
+        let record = &admission.record;
         let is_changed =
             (&record.method, &record.instance) != (&node.record.method, &node.record.instance);
         if !is_changed && node.contact.standing != ContactStatus::Unchecked {
@@ -300,10 +298,11 @@ impl Issuer {
             info!(target: "agent.server", member, method = record.method.describe(), instance = record.instance, "an enrolled node has moved");
         }
         // The state then refuses the change if the name has passed to another key meanwhile.
-        replacement.admission.is_name_in_use = true;
-        replacement.server_cas = state.server_cas_of(member).unwrap_or_default().to_vec();
-        let change = Change::ReplaceWithContact(replacement.into(), node.id, contact);
-        self.change(server, change).await?;
+        admission.is_name_in_use = true;
+        admission.server_cas = Some(state.server_cas_of(member).unwrap_or_default().to_vec());
+        admission.node_id = Some(node.id);
+        admission.contact = Some(contact);
+        self.change(server, admission.into()).await?;
         if is_changed {
             self.tell_nodes();
         }

@@ -244,7 +244,7 @@ impl Issuer {
 mod tests {
     use quorate_base::acl::{Body, Policy, Token};
     use quorate_config::{EnrolmentConfig, JoinRule};
-    use quorate_state::enrolment::{self, Admission, Replacement};
+    use quorate_state::enrolment::Admission;
     use quorate_state::{Applied, Command, EnrolmentCommand};
     use serde_json::{Value, json};
 
@@ -292,21 +292,16 @@ mod tests {
             is_local: true,
             ..Token::default()
         };
-        let admission = Admission {
-            record: Record {
-                name: format!("n{n}").parse().unwrap(),
-                public_key: n.to_le_bytes().to_vec(),
-                ..record(Method::of_rule(&rule.describe(), &rule.id()))
-            },
-            basis: Basis::Verified,
-            token: Some(Object::new(&format!("t{n}"), "", Body::Token(token))),
-            is_name_in_use: false,
+        let record = Record {
+            name: format!("n{n}").parse().unwrap(),
+            public_key: n.to_le_bytes().to_vec(),
+            ..record(Method::of_rule(&rule.describe(), &rule.id()))
         };
-        let change = Box::new(enrolment::Change::Replace(Box::new(Replacement {
-            admission,
-            replaced: Vec::new(),
-            server_cas: Vec::new(),
-        })));
+        let admission = Admission {
+            token: Some(Object::new(&format!("t{n}"), "", Body::Token(token))),
+            ..Admission::new(record, Basis::Verified)
+        };
+        let change = Box::new(admission.into());
         run(
             state,
             Command::Enrolment(EnrolmentCommand { now_ms: 0, change }),

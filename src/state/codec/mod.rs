@@ -5,18 +5,43 @@
 //! fixed lists.
 //!
 //! To store a new table, add it to `sections!` and to no fixed list. Never change the encoding of a
-//! released section; add a section beside it.
+//! released section; add a section beside it. Give its rows [named fields](quorate_base::types::Named), so that
+//! they can grow.
 
+mod enrolled_nodes;
+mod enrolment_change;
 mod stream;
 
 use std::io::{self, BufRead, Write};
 
 use super::State;
+pub(crate) use enrolment_change::StoredChange;
 pub use stream::{read_value, write_value};
 
-/// Defines [`Section`] from lines of `Name = "tag" => field of the state`.
+/// What a section holds: the table itself, or its conversion to the stored type.
+macro_rules! stored {
+    ($table:expr) => {
+        &$table
+    };
+    ($table:expr, $stored:ty) => {
+        &<$stored>::of(&$table)
+    };
+}
+
+/// The reverse of `stored!`.
+macro_rules! load {
+    ($value:expr, $table:expr) => {
+        $table = $value
+    };
+    ($value:expr, $table:expr, $stored:ty) => {
+        <$stored>::load_into($value, &mut $table)
+    };
+}
+
+/// Defines [`Section`] from lines of `Name = "tag" => field of the state`. A line ends with `as Type` if the
+/// field is stored in another form.
 macro_rules! sections {
-    ($($name:ident = $tag:literal => $($field:ident).+,)+) => {
+    ($($name:ident = $tag:literal => $($field:ident).+ $(as $stored:ty)?,)+) => {
         /// A part of the state that is stored under its own tag.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Section {
@@ -36,19 +61,21 @@ macro_rules! sections {
             pub fn is_used(self, state: &State) -> bool {
                 let empty = State::default();
                 match self {
-                    $(Self::$name => state.$($field).+ != empty.$($field).+,)+
+                    $(Self::$name => {
+                        stored!(state.$($field).+ $(, $stored)?) != stored!(empty.$($field).+ $(, $stored)?)
+                    })+
                 }
             }
 
             pub(crate) fn write(self, state: &State, to: &mut impl Write) -> io::Result<()> {
                 match self {
-                    $(Self::$name => write_value(&state.$($field).+, to),)+
+                    $(Self::$name => write_value(stored!(state.$($field).+ $(, $stored)?), to),)+
                 }
             }
 
             pub(crate) fn read(self, state: &mut State, from: &mut impl BufRead) -> Result<(), DecodeError> {
                 match self {
-                    $(Self::$name => state.$($field).+ = read_value(from)?,)+
+                    $(Self::$name => load!(read_value(from)?, state.$($field).+ $(, $stored)?),)+
                 }
                 Ok(())
             }
@@ -68,21 +95,21 @@ sections! {
     Events = "events" => tables.events,
     Restores = "restores" => tables.restores,
     Acls = "acls" => acls,
-    Enrolment = "enrolment" => enrolment,
+    Enrolment = "enrolment" => enrolment as enrolled_nodes::Core,
     Prepared = "prepared-queries" => prepared,
     // After `Acls`, whose section replaces the whole table.
     AclSource = "acl-source" => acls.source,
-    GivenCas = "given-cas" => given_cas,
-    Granted = "granted" => granted,
+    GivenCas = "given-cas" => enrolment as enrolled_nodes::GivenCas,
+    Granted = "granted" => enrolment as enrolled_nodes::Granted,
     AclLineage = "acl-lineage" => acls.lineage,
     Limits = "limits" => limits,
-    EnrolledIds = "enrolled-ids" => enrolled_ids,
+    EnrolledIds = "enrolled-ids" => enrolment as enrolled_nodes::EnrolledIds,
     Version = "cluster-version" => version,
-    Contacts = "contacts" => contacts,
+    Contacts = "contacts" => enrolment as enrolled_nodes::Contacts,
     CaLinks = "ca-links" => ca_links,
     Groups = "groups" => groups,
     ServerChain = "server-chain" => server_chain,
-    Namesakes = "namesakes" => namesakes,
+    NameConflicts = "namesakes" => enrolment as enrolled_nodes::NameConflicts,
 }
 
 /// Why a stored state cannot be read.

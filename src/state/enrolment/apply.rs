@@ -1,11 +1,11 @@
 //! Applies changes of enrolment. A node's ACL token is created and deleted together with its record.
 
-use quorate_base::acl::Kind;
+use quorate_base::acl::{Kind, NodeRights};
 use quorate_base::types::{Announcement, NodeId};
 
 use super::{
-    Admission, Basis, CAS_MAX, Change, Class, Decision, Digest, Enrolment, EnrolmentCommand,
-    JoinToken, PROOFS_MAX, Record, Replacement, SINCE_0_7, SINCE_0_8, TOKENS_MAX,
+    Admission, Basis, CAS_MAX, Change, Class, Decision, Digest, EnrolledNode, Enrolment,
+    EnrolmentCommand, JoinToken, PROOFS_MAX, Record, SINCE_0_7, SINCE_0_8, TOKENS_MAX,
 };
 use crate::map::changed_keys;
 use crate::{Applied, Changes, NodeInfo, State, acl};
@@ -25,17 +25,9 @@ impl State {
         &self.enrolment
     }
 
-    /// The digests of the operator's CAs that a node was given, if that is known.
-    pub fn server_cas_of(&self, name: &str) -> Option<&[Digest]> {
-        self.given_cas
-            .0
-            .get(&name.to_lowercase())
-            .map(Vec::as_slice)
-    }
-
-    /// The id of the node that has enrolled with this name, if that is known.
-    pub fn enrolled_id(&self, name: &str) -> Option<NodeId> {
-        self.enrolled_ids.0.get(&name.to_lowercase()).copied()
+    /// The rights that a join token grants.
+    pub fn granted_by(&self, digest: &Digest) -> Option<&NodeRights> {
+        self.enrolment.token_rights.get(digest)
     }
 
     /// The links between node CAs by the time of their signer's creation, the latest first.
@@ -74,7 +66,7 @@ impl State {
     pub fn with_records(records: impl IntoIterator<Item = Record>) -> Self {
         let mut state = Self::default();
         for record in records {
-            state.enrolment.put(record);
+            state.enrolment.put(record.into());
         }
         state
     }
@@ -85,48 +77,37 @@ impl State {
         command: &EnrolmentCommand,
         changes: &mut Changes,
     ) -> Applied {
-        let former = match &*command.change {
-            Change::Revoke(name) | Change::Forget(name) | Change::ForgetWithId(name, _) => {
-                Some(name.as_str())
-            }
-            change => change.admission().map(|it| it.record.name.as_str()),
-        };
-        let former = former.and_then(|name| self.enrolment.record(name));
-        let (named, tokens) = (former.cloned(), self.enrolment.tokens.clone());
-        let mut former: Vec<Record> = former.cloned().into_iter().collect();
-        if let Some(replacement) = command.change.replacement() {
-            former.retain(|old| !replacement.replaced.contains(old));
-            former.extend_from_slice(&replacement.replaced);
-        }
+        let mut former = self.records_affected_by(&command.change);
+        let tokens = self.enrolment.tokens.clone();
         let decision = self.change_enrolment(index, &command.change, changes);
-        if decision.is_ok() {
-            self.granted.note(&command.change, named.as_ref());
-            if let Some(name) = command.admitted().map(|it| it.as_str().to_lowercase()) {
-                if let Change::ReplaceWithContact(.., contact) = &*command.change {
-                    self.contacts.0.insert(name.clone(), contact.clone());
-                }
-                match *command.change {
-                    Change::ReplaceWithId(_, id) | Change::ReplaceWithContact(_, id, _) => {
-                        self.enrolled_ids.0.insert(name, id)
-                    }
-                    _ => self.enrolled_ids.0.remove(&name),
-                };
-            }
-        }
         let with_new = self.enrolment.tokens.clone();
         former.extend(self.prune_enrolment(command.now_ms));
         // A token may have expired in the command that adds it.
         let now = &self.enrolment.tokens;
         for digest in changed_keys(&tokens, &with_new).chain(changed_keys(&with_new, now)) {
             if !now.contains_key(digest) {
-                self.granted.tokens.remove(digest);
+                self.enrolment.token_rights.remove(digest);
             }
         }
-        self.clean_up_after(index, &former, changes);
+        self.delete_node_tokens(index, former.iter(), changes);
         decision.map_or_else(
             |reason| Applied::Refused(reason.to_owned()),
             |()| Applied::Done,
         )
+    }
+
+    /// The records that a change may delete, replace or revoke.
+    fn records_affected_by(&self, change: &Change) -> Vec<Record> {
+        let (name, replaced) = match change {
+            Change::Admit(admission) => (admission.record.name.as_str(), &*admission.replaced),
+            Change::Revoke(name) | Change::Forget(name) | Change::ForgetWithId(name, _) => {
+                (name.as_str(), [].as_slice())
+            }
+            _ => return Vec::new(),
+        };
+        let named = self.enrolment.record(name);
+        let named = named.filter(|record| !replaced.contains(record));
+        named.into_iter().chain(replaced).cloned().collect()
     }
 
     fn change_enrolment(&mut self, index: u64, change: &Change, changes: &mut Changes) -> Decision {
@@ -141,15 +122,10 @@ impl State {
         };
         match change {
             Change::Admit(admission) => self.admit(index, admission, changes)?,
-            Change::Replace(replacement)
-            | Change::ReplaceWithId(replacement, _)
-            | Change::ReplaceWithContact(replacement, ..) => {
-                self.replace_records(index, replacement, changes)?;
-            }
             Change::Revoke(name) => {
-                let mut record = self.enrolment.remove(name).ok_or(UNKNOWN)?;
-                record.is_revoked = true;
-                self.enrolment.put(record);
+                let mut node = self.enrolment.remove(name).ok_or(UNKNOWN)?;
+                node.record.is_revoked = true;
+                self.enrolment.put(node);
             }
             Change::ForgetWithId(name, id) if is_protected(name, id) => {
                 return Err("the record is revoked, or belongs to another node");
@@ -162,6 +138,9 @@ impl State {
                     return Err("there are too many join tokens");
                 }
                 self.enrolment.tokens.insert(*digest, token.clone());
+                if let Change::AddGrantingToken(.., rights) = change {
+                    self.enrolment.token_rights.insert(*digest, rights.clone());
+                }
             }
             Change::DeleteToken(digest) => drop(self.enrolment.tokens.remove(digest)),
             Change::AddCa { is_first: true, .. } if !self.enrolment.cas.is_empty() => {}
@@ -183,45 +162,70 @@ impl State {
             Change::SetGroup(name, None) => drop(self.groups.0.remove(name)),
             Change::ExtendServerChain(certificates) => self.server_chain.add(certificates),
             Change::NoteRotation(note) => self.server_chain.note(note),
-            Change::NoteMeeting(name, meeting) => {
-                if self.enrolment.record(name).is_some() {
-                    let name = name.to_lowercase();
-                    self.namesakes.0.insert(name, meeting.clone());
-                }
+            Change::NoteNameConflict(name, conflict) => {
+                let conflict = Some(conflict.clone());
+                self.enrolment
+                    .annotate(name, |node| node.name_conflict = conflict);
             }
         }
         Ok(())
     }
 
-    fn replace_records(&mut self, index: u64, it: &Replacement, changes: &mut Changes) -> Decision {
+    fn admit(&mut self, index: u64, admission: &Admission, changes: &mut Changes) -> Decision {
         let has_changed = |old: &Record| {
             let now = self.enrolment.record(old.name.as_str());
             now.is_some_and(|now| now != old)
         };
-        if it.replaced.iter().any(has_changed) {
+        if admission.replaced.iter().any(has_changed) {
             return Err("the record was changed meanwhile");
         }
-        let rest = self.enrolment.without(&it.replaced);
-        rest.check(&it.admission)?;
+        let mut rest = self.enrolment.without(&admission.replaced);
+        rest.check(admission)?;
+
+        let name = admission.record.name.as_str();
+        // A node that replaces its own record is not renewed, and so takes the rights of its new token.
+        let old = rest.record(name);
+        let is_renewal = old.is_some_and(|old| old.is_renewed_by(&admission.record));
+        let record = self.complete_record(index, admission, old, changes);
+        // What the admission does not set stays with the name, even if the record is replaced.
+        let mut node = match self.enrolment.node(name) {
+            Some(earlier) => EnrolledNode {
+                record,
+                ..earlier.clone()
+            },
+            None => record.into(),
+        };
+        let join_token = match admission.basis {
+            Basis::JoinToken(digest) if !is_renewal => Some(digest),
+            _ => None,
+        };
+        if let Some(digest) = join_token {
+            rest.spend_token(digest);
+        }
+        if admission.server_cas.is_some() {
+            node.server_cas.clone_from(&admission.server_cas);
+            if !is_renewal {
+                node.granted = join_token.and_then(|digest| self.granted_by(&digest).cloned());
+            }
+        }
+        if !node.record.is_revoked {
+            node.id = admission.node_id;
+            node.contact = admission.contact.clone().or(node.contact);
+        }
+        rest.put(node);
         self.enrolment = rest;
-        let name = it.admission.record.name.as_str().to_lowercase();
-        self.given_cas.0.insert(name, it.server_cas.clone());
-        self.admit(index, &it.admission, changes)
+        Ok(())
     }
 
-    fn admit(&mut self, index: u64, admission: &Admission, changes: &mut Changes) -> Decision {
-        self.enrolment.check(admission)?;
-        let (it, mut record) = (&mut self.enrolment, admission.record.clone());
-        let name = record.name.as_str().to_lowercase();
-        let old = it.records.get(&name);
-        if !old.is_some_and(|old| old.is_renewed_by(&record))
-            && let Basis::JoinToken(digest) = admission.basis
-            && let Some(token) = it.tokens.remove(&digest)
-            && token.uses > 1
-        {
-            let uses = token.uses - 1;
-            it.tokens.insert(digest, JoinToken { uses, ..token });
-        }
+    /// Adds the proofs of the `old` record with the same name, and the ACL token, which it creates if needed.
+    fn complete_record(
+        &mut self,
+        index: u64,
+        admission: &Admission,
+        old: Option<&Record>,
+        changes: &mut Changes,
+    ) -> Record {
+        let mut record = admission.record.clone();
         let earlier = old.iter().flat_map(|old| &old.proofs);
         let earlier = earlier.filter(|proof| !admission.record.proofs.contains(proof));
         record.proofs.extend(earlier.take(PROOFS_MAX - 1));
@@ -233,22 +237,7 @@ impl State {
             let is_created = self.acls.apply(index, &create, changes) == Applied::Done;
             record.accessor = is_created.then(|| token.id.clone());
         }
-        it.put(record);
-        Ok(())
-    }
-
-    /// Deletes what belonged to the `former` records, unless their successors have it now.
-    pub(super) fn clean_up_after(&mut self, index: u64, former: &[Record], changes: &mut Changes) {
-        self.delete_node_tokens(index, former.iter(), changes);
-        for name in former.iter().map(|it| it.name.as_str().to_lowercase()) {
-            if !self.enrolment.records.contains_key(&name) {
-                self.given_cas.0.remove(&name);
-                self.enrolled_ids.0.remove(&name);
-                self.contacts.0.remove(&name);
-                self.namesakes.0.remove(&name);
-                self.granted.nodes.remove(&name);
-            }
-        }
+        record
     }
 
     /// Deletes the tokens of those `former` records that are now gone, replaced or revoked.
@@ -298,6 +287,19 @@ impl State {
         }
         it.cas.drain(..expired.cas);
         let nodes = expired.nodes.iter();
-        nodes.filter_map(|name| it.remove(name)).collect()
+        nodes
+            .filter_map(|name| Some(it.remove(name)?.record))
+            .collect()
+    }
+}
+
+impl Enrolment {
+    fn spend_token(&mut self, digest: Digest) {
+        if let Some(token) = self.tokens.remove(&digest)
+            && token.uses > 1
+        {
+            let uses = token.uses - 1;
+            self.tokens.insert(digest, JoinToken { uses, ..token });
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use imbl::OrdSet;
 
-use super::{Enrolment, Record};
+use super::{EnrolledNode, Enrolment, Record};
 use crate::key::Key;
 
 /// How a record ends.
@@ -59,28 +59,28 @@ impl Index {
 }
 
 impl Enrolment {
-    pub(super) fn reindexed(mut self) -> Self {
-        for (name, record) in self.records.iter() {
-            self.index.add(name, record);
-        }
-        self
-    }
-
-    /// Writes a record, in place of any with the same name.
-    pub(super) fn put(&mut self, record: Record) {
-        let name = record.name.as_str().to_lowercase();
+    /// Writes a node, in place of any with the same name.
+    pub(crate) fn put(&mut self, node: EnrolledNode) {
+        let name = node.record.name.as_str().to_lowercase();
         self.remove(&name);
-        self.index.add(&name, &record);
-        self.records.insert(name, record);
+        self.index.add(&name, &node.record);
+        self.nodes.insert(name, node);
     }
 
-    pub(super) fn remove(&mut self, name: &str) -> Option<Record> {
-        let (name, record) = self.records.remove_with_key(&name.to_lowercase())?;
-        for hash in hashes(&record) {
+    /// Changes a node, if it exists. `edit` must leave its record alone, because the index is not updated.
+    pub(crate) fn annotate(&mut self, name: &str, edit: impl FnOnce(&mut EnrolledNode)) {
+        self.nodes.edit(&name.to_lowercase(), edit);
+    }
+
+    pub(super) fn remove(&mut self, name: &str) -> Option<EnrolledNode> {
+        let (name, node) = self.nodes.remove_with_key(&name.to_lowercase())?;
+        for hash in hashes(&node.record) {
             self.index.by_hash.remove(&(hash, name.as_str().into()));
         }
-        self.index.by_renewal.remove(&by_renewal(&name, &record));
-        Some(record)
+        self.index
+            .by_renewal
+            .remove(&by_renewal(&name, &node.record));
+        Some(node)
     }
 
     /// The records that may have one of these values, sorted by name.
@@ -90,7 +90,9 @@ impl Enrolment {
             let from = self.index.by_hash.range((wanted, Key::from(""))..);
             names.extend(from.map_while(|(own, name)| (*own == wanted).then_some(name.as_str())));
         }
-        names.into_iter().filter_map(|name| self.records.get(name))
+        names
+            .into_iter()
+            .filter_map(|name| Some(&self.nodes.get(name)?.record))
     }
 
     /// The records that have the key or the instance of this one.
@@ -118,6 +120,6 @@ impl Enrolment {
     pub fn oldest(&self, class: Class) -> impl Iterator<Item = &Record> {
         let from = self.index.by_renewal.range((class, 0, Key::from(""))..);
         let names = from.map_while(move |(own, _, name)| (*own == class).then_some(name));
-        names.filter_map(|name| self.records.get(name.as_str()))
+        names.filter_map(|name| Some(&self.nodes.get(name.as_str())?.record))
     }
 }

@@ -4,14 +4,12 @@
 //! for are decided here: who gets a name, and who spends a token.
 
 mod apply;
-mod contact;
 mod groups;
 mod index;
-mod name_conflict;
+mod node;
 mod record;
 pub mod refusal;
 mod restore;
-mod rights;
 mod server_chain;
 #[cfg(test)]
 pub(super) mod tests;
@@ -21,19 +19,16 @@ use std::fmt;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use super::map::{changed_keys, reindex_on_load};
+use super::map::changed_keys;
 use crate::Version;
+use crate::codec::StoredChange;
 use crate::counted::CountedMap;
-pub(crate) use contact::Contacts;
-pub use contact::{Contact, ContactStatus};
 pub use groups::{Group, Groups};
 pub use index::Class;
-pub use name_conflict::Meeting;
-pub(crate) use name_conflict::Namesakes;
+pub use node::{Contact, ContactStatus, EnrolledNode, NameConflict};
 use quorate_base::acl::{NodeRights, Object};
 use quorate_base::types::{NodeId, NodeName};
 pub use record::{Basis, Digest, GroupMember, ListedMachine, Method, Record};
-pub(crate) use rights::Granted;
 pub(crate) use server_chain::ServerChain;
 pub use server_chain::{Milestone, RotationNote};
 
@@ -94,7 +89,7 @@ pub struct JoinToken {
     pub is_prefix: bool,
 }
 
-/// A request to write a record.
+/// A request to write a node's record, after deleting the records in its way.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admission {
     pub record: Record,
@@ -103,54 +98,42 @@ pub struct Admission {
     pub token: Option<Object>,
     /// Whether the leader saw a running agent or an external node with this name.
     pub is_name_in_use: bool,
-}
-
-/// An admission that first deletes the records in its way.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Replacement {
-    pub admission: Admission,
-    /// As the leader saw them. If one has changed since, the admission is refused.
+    /// The records to delete, as the leader saw them. If one has changed since, the admission is refused.
+    #[serde(default)]
     pub replaced: Vec<Record>,
-    /// The digests of the operator's CAs that the node is given.
-    pub server_cas: Vec<Digest>,
+    /// The digests of the operator's CAs that the node is given. `None` in the oldest log entries, which
+    /// change neither a node's CAs nor what it was granted.
+    #[serde(default)]
+    pub server_cas: Option<Vec<Digest>>,
+    #[serde(default)]
+    pub node_id: Option<NodeId>,
+    /// What the leader has seen of the node. With `None`, the earlier contact stays.
+    #[serde(default)]
+    pub contact: Option<Contact>,
 }
-
-/// Which of the operator's CAs each enrolled node was given, by node name in lower case.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct GivenCas(#[serde(with = "super::map")] OrdMap<String, Vec<Digest>>);
-
-/// The node id with which each node has last enrolled, by node name in lower case.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct EnrolledIds(#[serde(with = "super::map")] OrdMap<String, NodeId>);
 
 /// The certificates by which node CAs have signed their successors, by the time at which the signer was
 /// created. They outlast the CAs, because programs read their trusted CAs only when they start.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CaLinks(#[serde(with = "super::map")] OrdMap<u64, Vec<u8>>);
+pub(crate) struct CaLinks(#[serde(with = "super::map")] pub(crate) OrdMap<u64, Vec<u8>>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::large_enum_variant, reason = "a command boxes its change")]
+#[serde(from = "StoredChange", into = "StoredChange")]
 pub enum Change {
     /// Makes a CA the active one. With `is_first`, only if there is none.
     AddCa {
         ca: NodeCa,
         is_first: bool,
     },
-    Admit(Admission),
+    Admit(Box<Admission>),
     AddToken(Digest, JoinToken),
     DeleteToken(Digest),
     Revoke(String),
     Forget(String),
-    /// An admission that also deletes the records that it replaces.
-    Replace(Box<Replacement>),
     /// Like `AddToken`, with rights for the nodes that it admits.
     AddGrantingToken(Digest, JoinToken, NodeRights),
-    /// Like `Replace`, with the node's id.
-    ReplaceWithId(Box<Replacement>, NodeId),
     /// Like `Forget`, unless the record is revoked, or has passed to a node with another id.
     ForgetWithId(String, NodeId),
-    /// Like `ReplaceWithId`, with what the leader has seen of the node.
-    ReplaceWithContact(Box<Replacement>, NodeId, Contact),
     /// Adds one of the [`CaLinks`].
     LinkCa {
         signer_created_ms: u64,
@@ -160,8 +143,8 @@ pub enum Change {
     SetGroup(String, Option<Group>),
     /// Adds these certificates to the [`ServerChain`].
     ExtendServerChain(Vec<Vec<u8>>),
-    /// Records who has met the owner of this name.
-    NoteMeeting(String, Meeting),
+    /// Records who has asked for this name while its owner was running.
+    NoteNameConflict(String, NameConflict),
     NoteRotation(RotationNote),
 }
 
@@ -176,49 +159,39 @@ pub struct EnrolmentCommand {
 impl EnrolmentCommand {
     /// The node that this admits or renews, if it does.
     pub fn admitted(&self) -> Option<&NodeName> {
-        let record = &self.change.admission()?.record;
-        (!record.is_revoked).then_some(&record.name)
-    }
-}
-
-impl Change {
-    fn replacement(&self) -> Option<&Replacement> {
-        match self {
-            Self::Replace(it) | Self::ReplaceWithId(it, _) | Self::ReplaceWithContact(it, ..) => {
-                Some(it)
+        match &*self.change {
+            Change::Admit(admission) if !admission.record.is_revoked => {
+                Some(&admission.record.name)
             }
             _ => None,
         }
     }
+}
 
-    fn admission(&self) -> Option<&Admission> {
-        match self {
-            Self::Admit(admission) => Some(admission),
-            _ => Some(&self.replacement()?.admission),
-        }
+impl From<Admission> for Change {
+    fn from(admission: Admission) -> Self {
+        Self::Admit(Box::new(admission))
     }
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Enrolment {
     /// The last one signs.
-    cas: Vec<NodeCa>,
-    /// By node name in lower case.
-    records: CountedMap<String, Record>,
+    pub(crate) cas: Vec<NodeCa>,
+    /// By node name in lower case. Only the methods in `index` may change it.
+    pub(crate) nodes: CountedMap<String, EnrolledNode>,
     /// By the digest of the secret.
-    tokens: CountedMap<Digest, JoinToken>,
-    #[serde(skip)]
+    pub(crate) tokens: CountedMap<Digest, JoinToken>,
+    /// What those tokens grant.
+    pub(crate) token_rights: CountedMap<Digest, NodeRights>,
     index: index::Index,
 }
-
-reindex_on_load!(Enrolment);
 
 type Decision = Result<(), &'static str>;
 
 impl Enrolment {
     pub(crate) const fn bytes(&self) -> usize {
-        self.records.bytes() + self.tokens.bytes()
+        self.nodes.bytes() + self.tokens.bytes() + self.token_rights.bytes()
     }
 
     /// The CAs that are trusted, the active one first.
@@ -230,22 +203,27 @@ impl Enrolment {
         })
     }
 
+    pub fn node(&self, name: &str) -> Option<&EnrolledNode> {
+        self.nodes.get(&name.to_lowercase())
+    }
+
     pub fn record(&self, name: &str) -> Option<&Record> {
-        self.records.get(&name.to_lowercase())
+        Some(&self.node(name)?.record)
     }
 
     pub fn records(&self) -> impl Iterator<Item = &Record> {
-        self.records.values()
+        self.nodes.values().map(|node| &node.record)
     }
 
     /// The number of records.
     pub fn len(&self) -> usize {
-        self.records.len()
+        self.nodes.len()
     }
 
     /// The names in lower case whose records differ from `earlier`. What both share is skipped.
     pub fn changed_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a String> {
-        changed_keys(&earlier.records, &self.records)
+        let changed = changed_keys(&earlier.nodes, &self.nodes);
+        changed.filter(|name| earlier.record(name) != self.record(name))
     }
 
     pub fn has_token(&self, digest: &Digest) -> bool {
@@ -261,8 +239,8 @@ impl Enrolment {
     pub(crate) fn is_revoked(&self, name: &str) -> bool {
         let freed = || {
             let prefix = freed_prefix(name, REVOKED);
-            let (found, record) = self.records.get_next(&prefix)?;
-            found.starts_with(&prefix).then_some(record)
+            let (found, node) = self.nodes.get_next(&prefix)?;
+            found.starts_with(&prefix).then_some(&node.record)
         };
         let record = self.record(name).or_else(freed);
         record.is_some_and(|it| it.is_revoked)
@@ -277,7 +255,8 @@ impl Enrolment {
         rest
     }
 
-    /// Decides whether a record may be written. Servers of every version must agree on this.
+    /// Decides whether a record may be written, once those that it replaces are gone. Servers of every version
+    /// must agree on this.
     ///
     /// # Errors
     /// The reason, which the joiner may see.
@@ -295,7 +274,7 @@ impl Enrolment {
         }
         let others: Vec<_> = self.of_machine(new).chain(old).collect();
         new.check_beside(&others, admission.is_name_in_use)?;
-        if old.is_none() && self.records.len() >= RECORDS_MAX {
+        if old.is_none() && self.nodes.len() >= RECORDS_MAX {
             return Err(refusal::TOO_MANY);
         }
         Ok(())
@@ -322,7 +301,7 @@ fn freed_prefix(name: &str, mark: &str) -> String {
     name + mark
 }
 
-impl Replacement {
+impl Admission {
     /// Revokes a name that has no record. No machine has the key of that record.
     pub fn revoking(name: NodeName, now_ms: u64) -> Self {
         let record = Record {
@@ -340,16 +319,15 @@ impl Replacement {
 
     /// Writes a record, and nothing else.
     pub const fn new(record: Record, basis: Basis) -> Self {
-        let admission = Admission {
+        Self {
             record,
             basis,
             token: None,
             is_name_in_use: false,
-        };
-        Self {
-            admission,
             replaced: Vec::new(),
-            server_cas: Vec::new(),
+            server_cas: Some(Vec::new()),
+            node_id: None,
+            contact: None,
         }
     }
 
@@ -373,14 +351,14 @@ impl Replacement {
     /// Lets a record name no machine, so that its revocation bars only its key and its name.
     pub fn freeing_machine(old: &Record) -> Self {
         let mut freeing = Self::new(old.clone(), Basis::Verified);
-        freeing.admission.record.instance.clear();
+        freeing.record.instance.clear();
         freeing.replaced.push(old.clone());
         freeing
     }
 }
 
 impl Record {
-    /// Whether [`Replacement::freeing`] has taken its name, although it is not revoked.
+    /// Whether [`Admission::freeing`] has taken its name, although it is not revoked.
     pub fn has_lost_name(&self) -> bool {
         self.accessor.is_none() && self.name.as_str().contains(FORMER)
     }

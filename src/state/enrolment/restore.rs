@@ -7,6 +7,21 @@ use super::{CAS_MAX, Change, Class, Enrolment, EnrolmentCommand, Record};
 use crate::catalog::lower;
 use crate::{Changes, State};
 
+impl Enrolment {
+    /// Drops what only the running cluster needs to know about its nodes, and backups omit.
+    pub(crate) fn drop_observations(&mut self) {
+        let nodes = self.nodes.clone();
+        for (name, node) in nodes.iter() {
+            if node.contact.is_some() || node.name_conflict.is_some() {
+                self.annotate(name, |node| {
+                    node.contact = None;
+                    node.name_conflict = None;
+                });
+            }
+        }
+    }
+}
+
 impl State {
     /// Whether both states have the same node CA, which only a restore carries to another cluster.
     pub(crate) fn shares_ca_with(&self, current: &Self) -> bool {
@@ -18,8 +33,6 @@ impl State {
     /// leaves the catalog, or else the services of a revoked machine would return to DNS.
     pub(crate) fn take_enrolment(&mut self, index: u64, current: &Self) {
         let saved = std::mem::replace(&mut self.enrolment, current.enrolment.clone());
-        (self.given_cas, self.granted) = (current.given_cas.clone(), current.granted.clone());
-        self.enrolled_ids = current.enrolled_ids.clone();
         self.groups = current.groups.clone();
         self.server_chain = current.server_chain.clone();
         for old in saved.records() {
@@ -37,23 +50,23 @@ impl State {
     pub(crate) fn keep_enrolment(&mut self, index: u64, current: &Self) {
         self.groups.0.extend(current.groups.0.clone());
         self.server_chain.keep(&current.server_chain);
-        self.given_cas.0.extend(current.given_cas.0.clone());
-        for name in current.enrolment.records.keys() {
-            self.enrolled_ids.0.remove(name);
-        }
-        self.enrolled_ids.0.extend(current.enrolled_ids.0.clone());
-        self.granted.keep(&current.granted, &current.enrolment);
         let current = &current.enrolment;
-        let (restored, it) = (self.enrolment.records.clone(), &mut self.enrolment);
+        let restored = self.enrolment.clone();
+        let it = &mut self.enrolment;
         it.tokens = current.tokens.clone();
-        for record in current.records() {
-            it.put(record.clone());
+        it.token_rights = current.token_rights.clone();
+        for (name, node) in current.nodes.iter() {
+            let mut node = node.clone();
+            if node.server_cas.is_none() {
+                node.server_cas = restored.node(name).and_then(|old| old.server_cas.clone());
+            }
+            it.put(node);
         }
         // The backup's CAs count as replaced, so its nodes have time to renew.
         it.cas.retain(|ca| !current.cas.contains(ca));
         it.cas.extend_from_slice(&current.cas);
         it.cas.drain(..it.cas.len().saturating_sub(CAS_MAX));
-        self.delete_node_tokens(index, restored.values(), &mut Changes::default());
+        self.delete_node_tokens(index, restored.records(), &mut Changes::default());
     }
 
     /// The commands that give another cluster this state's join tokens.
@@ -84,7 +97,7 @@ impl State {
         let revived = self.enrolment.records().filter(is_revived);
         let revived: Vec<Record> = revived.cloned().collect();
         self.enrolment = self.enrolment.without(&revived);
-        self.clean_up_after(index, &revived, &mut Changes::default());
+        self.delete_node_tokens(index, revived.iter(), &mut Changes::default());
         for old in revived
             .iter()
             .chain(current.enrolment.oldest(Class::Revoked))

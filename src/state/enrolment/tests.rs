@@ -15,7 +15,7 @@ fn apply(state: &mut State, now_ms: u64, change: Change) -> Result<(), String> {
     }
 }
 
-/// The machine `vm-KEY`, with the ACL token `token-KEY`.
+/// The machine `vm-KEY`, with the ACL token `token-KEY`, in the oldest form of the command.
 pub(crate) fn admission(name: &str, key: u8) -> Admission {
     let token = Token {
         secret: format!("secret-{key}").as_str().into(),
@@ -35,6 +35,10 @@ pub(crate) fn admission(name: &str, key: u8) -> Admission {
         basis: Basis::Verified,
         token: Some(Object::new(&format!("token-{key}"), "", Body::Token(token))),
         is_name_in_use: false,
+        replaced: Vec::new(),
+        server_cas: None,
+        node_id: None,
+        contact: None,
     }
 }
 
@@ -46,7 +50,7 @@ fn admit(
 ) -> Result<(), String> {
     let mut admission = admission(name, key);
     edit(&mut admission);
-    apply(state, admission.record.renewed_ms, Change::Admit(admission))
+    apply(state, admission.record.renewed_ms, admission.into())
 }
 
 fn has_token(state: &State, key: u8) -> bool {
@@ -74,10 +78,7 @@ fn successor_gets_the_join_tokens_with_their_rights() {
     apply(&mut state, 0, Change::AddToken([8; 32], token)).unwrap();
     let successor = crate::testing::after(&state.commands_for_join_tokens().collect::<Vec<_>>());
     assert_eq!(successor.enrolment.tokens(0).count(), 2);
-    assert_eq!(
-        (successor.enrolment, successor.granted),
-        (state.enrolment, state.granted)
-    );
+    assert_eq!(successor.enrolment, state.enrolment);
 }
 
 #[test]
@@ -223,11 +224,11 @@ fn replaced_ca_is_trusted_for_three_days() {
 fn replacement_deletes_the_former_token_unless_the_record_has_changed() {
     let mut state = State::default();
     admit(&mut state, "old", 1, |_| {}).unwrap();
-    let change = Change::Replace(Box::new(Replacement {
-        admission: admission("new", 2),
+    let change = Change::from(Admission {
         replaced: state.enrolment().records().cloned().collect(),
-        server_cas: vec![[7; 32]],
-    }));
+        server_cas: Some(vec![[7; 32]]),
+        ..admission("new", 2)
+    });
     let mut revoked = state.clone();
     apply(&mut revoked, 0, Change::Revoke("old".to_owned())).unwrap();
     apply(&mut revoked, 0, change.clone()).unwrap_err();
@@ -259,8 +260,8 @@ fn registration_after_a_revocation_lists_only_a_server() {
     assert!(lists(&state, &server));
     assert_eq!(state.after(&server).dry_run(&client).0, Applied::Done);
 
-    let freeing = Replacement::freeing(state.enrolment().record("web").unwrap()).unwrap();
-    apply(&mut state, 0, Change::Replace(Box::new(freeing))).unwrap();
+    let freeing = Admission::freeing(state.enrolment().record("web").unwrap()).unwrap();
+    apply(&mut state, 0, freeing.into()).unwrap();
     assert!(!lists(&state, &client));
     assert!(lists(&state, &external));
     admit(&mut state, "web", 2, |_| {}).unwrap();
@@ -426,9 +427,9 @@ fn acls_come_back_on_request_but_no_revoked_machine_or_spent_join_token() {
 /// Returns the new name of the record.
 fn free(state: &mut State, name: &str) -> String {
     apply(state, 0, Change::Revoke(name.to_owned())).unwrap();
-    let freeing = Replacement::freeing(state.enrolment.record(name).unwrap()).unwrap();
-    let renamed = freeing.admission.record.name.to_string();
-    apply(state, 0, Change::Replace(Box::new(freeing))).unwrap();
+    let freeing = Admission::freeing(state.enrolment.record(name).unwrap()).unwrap();
+    let renamed = freeing.record.name.to_string();
+    apply(state, 0, freeing.into()).unwrap();
     renamed
 }
 
@@ -436,8 +437,8 @@ fn free(state: &mut State, name: &str) -> String {
 fn record_that_loses_its_name_keeps_its_key_but_not_its_token() {
     let mut state = State::default();
     admit(&mut state, "web", 1, |_| {}).unwrap();
-    let freeing = Replacement::freeing(state.enrolment.record("web").unwrap()).unwrap();
-    apply(&mut state, 0, Change::Replace(Box::new(freeing))).unwrap();
+    let freeing = Admission::freeing(state.enrolment.record("web").unwrap()).unwrap();
+    apply(&mut state, 0, freeing.into()).unwrap();
     let kept = state.enrolment.record("web.former-4bf5122f").unwrap();
     assert!(kept.has_lost_name() && kept.public_key == [1]);
     assert!(!has_token(&state, 1) && !state.enrolment.is_revoked("web"));
@@ -464,12 +465,11 @@ fn freed_name_admits_every_machine_but_the_revoked_one() {
         assert!(!state.enrolment.is_revoked(&name));
         apply(&mut state, 0, Change::Forget(renamed)).unwrap();
         admit(&mut state, "other", 1, |_| {}).unwrap();
-        let records = state.enrolment.records().cloned();
-        assert_eq!(
-            State::with_records(records).enrolment,
-            state.enrolment,
-            "the index is exact"
-        );
+        let mut rebuilt = Enrolment::default();
+        for node in state.enrolment.nodes.values() {
+            rebuilt.put(node.clone());
+        }
+        assert_eq!(rebuilt, state.enrolment, "the index is exact");
     }
 }
 
@@ -488,40 +488,23 @@ fn rights_end_with_their_join_token_and_record() {
     }
     let mut admission = admission("web", 1);
     by_token(&mut admission);
-    let change = Change::Replace(Box::new(Replacement {
-        admission,
-        replaced: Vec::new(),
-        server_cas: Vec::new(),
-    }));
-    apply(&mut state, 0, change).unwrap();
-    assert_eq!(
-        (state.granted.tokens.len(), state.granted.nodes.len()),
-        (1, 1)
-    );
+    admission.server_cas = Some(Vec::new());
+    apply(&mut state, 0, admission.into()).unwrap();
+    assert_eq!(state.enrolment.token_rights.len(), 1);
+    assert!(state.granted("web").is_some());
     apply(&mut state, 31 * DAY_MS, Change::DeleteToken([0; 32])).unwrap();
-    assert_eq!(state.granted, Granted::default());
-}
-
-#[test]
-fn bytes_of_the_given_cas_and_enrolled_ids_are_pinned() {
-    quorate_formats::pin::<EnrolledIds>("enrolled-ids");
-    quorate_formats::pin::<GivenCas>("given-cas");
+    assert_eq!(state.enrolment, Enrolment::default());
 }
 
 #[test]
 fn record_of_a_terminated_machine_goes_unless_it_is_revoked_or_a_successors() {
     let (mut state, id) = (State::default(), NodeId::new);
-    let replacement = Replacement {
-        admission: admission("web", 1),
-        replaced: Vec::new(),
-        server_cas: Vec::new(),
+    let admission = Admission {
+        server_cas: Some(Vec::new()),
+        node_id: Some(id(2)),
+        ..admission("web", 1)
     };
-    apply(
-        &mut state,
-        0,
-        Change::ReplaceWithId(replacement.into(), id(2)),
-    )
-    .unwrap();
+    apply(&mut state, 0, admission.into()).unwrap();
     let forget =
         |state: &mut State, n| apply(state, 0, Change::ForgetWithId("web".to_owned(), id(n)));
     assert!(forget(&mut state, 1).is_err() && has_token(&state, 1));
@@ -562,9 +545,7 @@ fn text_of_a_group_member_is_pinned() {
         let record = Record {
             method: Method::Platform(format!("lasting token group={method}")),
             instance: instance.to_owned(),
-            ..Replacement::revoking("n1".parse().unwrap(), 0)
-                .admission
-                .record
+            ..Admission::revoking("n1".parse().unwrap(), 0).record
         };
         assert_eq!(
             (member.method(), member.instance()),

@@ -20,7 +20,7 @@ use crate::acl::tests::{id, policy, token};
 use crate::acl::{Primary, Pull, Scope};
 use crate::codec::Layout;
 use crate::enrolment::tests::admission;
-use crate::enrolment::{Basis, JoinToken, Method, NodeCa, Replacement};
+use crate::enrolment::{Admission, Basis, JoinToken, Method, NodeCa};
 use crate::testing::{check, delete, delete_tree, lock, on_node, register, service, session, set};
 use crate::*;
 
@@ -68,7 +68,11 @@ fn effect_of_every_command_is_pinned() {
 fn kind(command: &Command) -> String {
     match command {
         Command::Acl(change) => format!("Acl {:?}", discriminant(&*change.0)),
-        Command::Enrolment(command) => format!("Enrolment {:?}", discriminant(&*command.change)),
+        Command::Enrolment(command) => {
+            // The stored variant, because one in memory has several.
+            let stored = postcard::to_allocvec(&command.change).unwrap();
+            format!("Enrolment {}", stored[0])
+        }
         Command::Prepared(write) => format!("Prepared {:?}", discriminant(&write.0)),
         Command::Restore { step, .. } => format!("Restore {:?}", discriminant(step)),
         Command::SetLimits(change) => format!("SetLimits {:?}", discriminant(&*change.0)),
@@ -129,8 +133,8 @@ impl Log {
         self.apply(self.state.acls.check_put(object, is_new, 0).unwrap());
     }
 
-    fn enrol(&mut self, change: enrolment::Change) {
-        let change = Box::new(change);
+    fn enrol(&mut self, change: impl Into<enrolment::Change>) {
+        let change = Box::new(change.into());
         self.apply(Command::Enrolment(EnrolmentCommand { now_ms: 1, change }));
     }
 
@@ -326,20 +330,20 @@ fn enrolled_nodes(log: &mut Log) {
     log.enrol(Change::AddToken([1; 32], token.clone()));
     log.enrol(Change::AddGrantingToken([2; 32], token, rights));
     log.enrol(Change::DeleteToken([1; 32]));
-    let replacement = |name, key| {
-        Box::new(Replacement {
-            admission: admission(name, key),
-            replaced: Vec::new(),
-            server_cas: vec![[3; 32]],
-        })
+    let with_cas = |name, key| Admission {
+        server_cas: Some(vec![[3; 32]]),
+        ..admission(name, key)
     };
-    let mut by_token = replacement("a", 1);
-    by_token.admission.basis = Basis::JoinToken([2; 32]);
-    by_token.admission.record.method = Method::JoinToken;
-    log.enrol(Change::Replace(by_token));
-    log.enrol(Change::Admit(admission("b", 2)));
-    log.enrol(Change::Admit(admission("c", 3)));
-    log.enrol(Change::ReplaceWithId(replacement("d", 4), NodeId::new(4)));
+    let mut by_token = with_cas("a", 1);
+    by_token.basis = Basis::JoinToken([2; 32]);
+    by_token.record.method = Method::JoinToken;
+    log.enrol(by_token);
+    log.enrol(admission("b", 2));
+    log.enrol(admission("c", 3));
+    log.enrol(Admission {
+        node_id: Some(NodeId::new(4)),
+        ..with_cas("d", 4)
+    });
     log.enrol(Change::Revoke("b".to_owned()));
     log.enrol(Change::Forget("c".to_owned()));
     log.enrol(Change::ForgetWithId("d".to_owned(), NodeId::new(5)));
@@ -359,16 +363,12 @@ fn reviewed_nodes(log: &mut Log) {
     for (name, key, method) in [("a", 1, "lasting token group=web"), ("b", 2, "aws")] {
         let mut admission = admission(name, key);
         admission.record.method = Method::of_rule(method, "id");
-        let replacement = Replacement {
-            admission,
-            replaced: Vec::new(),
-            server_cas: Vec::new(),
-        };
-        log.enrol(Change::ReplaceWithContact(
-            replacement.into(),
-            NodeId::new(key.into()),
-            contact.clone(),
-        ));
+        log.enrol(Admission {
+            server_cas: Some(Vec::new()),
+            node_id: Some(NodeId::new(key.into())),
+            contact: Some(contact.clone()),
+            ..admission
+        });
     }
     // A year later, the record of the lasting token is still there, and the first link has made room.
     for signer_created_ms in 0..9 {
@@ -415,17 +415,17 @@ fn groups(log: &mut Log) {
     assert_eq!(log.state.rotation_to("a"), Some(reached));
 
     let owner = admission("a", 1);
-    let meeting = enrolment::Meeting {
+    let conflict = enrolment::NameConflict {
         owner: owner.record.public_key.clone(),
         newcomers: vec![NodeId::new(2)],
         at_ms: 3,
     };
-    log.enrol(Change::Admit(owner.clone()));
-    log.enrol(Change::NoteMeeting("A".to_owned(), meeting.clone()));
-    assert_eq!(log.state.meeting("a"), Some(&meeting));
+    log.enrol(owner.clone());
+    log.enrol(Change::NoteNameConflict("A".to_owned(), conflict.clone()));
+    assert_eq!(log.state.name_conflict("a"), Some(&conflict));
     log.enrol(Change::Forget("a".to_owned()));
-    log.enrol(Change::Admit(owner));
-    assert_eq!(log.state.meeting("a"), None);
+    log.enrol(owner);
+    assert_eq!(log.state.name_conflict("a"), None);
 }
 
 fn prepared_queries(log: &mut Log) {
@@ -543,7 +543,7 @@ fn cluster_version(log: &mut Log) {
 /// Only the first registration lists its node, because the cluster has recorded no version yet.
 fn revoked_nodes(log: &mut Log) {
     for (key, name) in [(1, "early"), (2, "late")] {
-        log.enrol(enrolment::Change::Admit(admission(name, key)));
+        log.enrol(admission(name, key));
         log.enrol(enrolment::Change::Revoke(name.to_owned()));
         log.apply(on_node(name, None, Vec::new()));
         log.apply(Command::RaiseVersion(Version::new(0, 6)));

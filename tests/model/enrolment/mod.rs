@@ -16,7 +16,7 @@ use quorate_enrol::decide::{
     ABSENT_MAX, Admitted, Candidate, Claim, Condition, Holder, Lists, Origin, Records, Refusal,
     Rule, RuleSet, Situation, Step,
 };
-use quorate_state::enrolment::{Basis, GroupMember, ListedMachine, Method, Record, Replacement};
+use quorate_state::enrolment::{Admission, Basis, GroupMember, ListedMachine, Method, Record};
 use serde_json::json;
 
 use table::Table;
@@ -62,7 +62,7 @@ fn join_token(dns: bool) -> Claim {
     Rule::of_join_token([1; 32], rights).into()
 }
 
-fn admitted(step: Step) -> Replacement {
+fn admitted(step: Step) -> Admission {
     match step {
         Step::Admit(replacement) => replacement,
         Step::FreeName(freeing) => panic!("{freeing:?}"),
@@ -183,7 +183,7 @@ fn only_a_join_token_with_other_grants_replaces_the_record_of_its_node() {
             Ok(&join_token(has_other_grants)),
         );
         let decision = admitted(step.unwrap());
-        assert_eq!(decision.admission.basis == Basis::Record, !has_other_grants);
+        assert_eq!(decision.basis == Basis::Record, !has_other_grants);
         assert_eq!(decision.replaced.len(), usize::from(has_other_grants));
     }
 }

@@ -58,7 +58,7 @@ fn admit(
     new: &Record,
     origin: Origin,
     holder: &dyn Fn(&NodeName) -> Holder,
-) -> Result<Replacement, Refusal> {
+) -> Result<Admission, Refusal> {
     let situation = Situation {
         records: enrolment,
         rules: &RuleSet::default(),
@@ -155,7 +155,7 @@ impl World {
         decision
             .replaced
             .retain(|_| flaw != Flaw::RecordsNeverYield);
-        let is_in_use = holder(&decision.admission.record.name) == Holder::Other;
+        let is_in_use = holder(&decision.record.name) == Holder::Other;
         enrolment.write(decision, is_in_use).then_some(())?;
         self.records = NAMES.map(|name| {
             let it = enrolment.record(name)?;

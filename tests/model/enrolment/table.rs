@@ -30,8 +30,8 @@ impl Table {
     }
 
     /// Applies a decision as a server does, and returns whether the state accepts it.
-    pub(super) fn write(&mut self, change: Replacement, is_name_in_use: bool) -> bool {
-        let (mut rest, new) = (self.clone(), change.admission.record);
+    pub(super) fn write(&mut self, change: Admission, is_name_in_use: bool) -> bool {
+        let (mut rest, new) = (self.clone(), change.record);
         rest.0.retain(|old| !change.replaced.contains(old));
         let mut others = rest.of_machine(&new.public_key, &new.instance);
         others.extend(rest.named(&new.name));

@@ -293,7 +293,7 @@ impl World {
             self.disks[disk].is_member = false;
             return;
         };
-        let key = change.admission.record.public_key[0];
+        let key = change.record.public_key[0];
         assert!(self.enrolment.write(change, is_name_in_use), "{self:?}");
         (self.disks[disk].stored, self.disks[disk].is_member) = (Some((it.name, key)), true);
         self.disks[disk].has_met = None;
@@ -366,7 +366,7 @@ impl World {
         if self.enrolment.record(name).is_none()
             && self.old_rule != Some(OldRule::EveryRecordExpires)
         {
-            let revoking = Replacement::new(record_of(name, None), Basis::Verified);
+            let revoking = Admission::new(record_of(name, None), Basis::Verified);
             self.enrolment.write(revoking, false);
         }
         let mut records = self.enrolment.0.iter_mut();
