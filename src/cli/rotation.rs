@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use quorate_base::types::short_list;
-use quorate_enrol::{Chore, Status};
+use quorate_enrol::{PendingStep, Status};
 use quorate_http::{Client, ClientError};
 use quorate_pki::Step;
 
@@ -60,7 +60,7 @@ pub(super) async fn show(client: &Client, out: &mut Out) -> Result<(), Box<dyn E
             problems.extend(
                 status
                     .next
-                    .map(|chore| format!("{} {}", status.datacenter, describe(chore))),
+                    .map(|step| format!("{} {}", status.datacenter, describe(step))),
             );
         }
     }
@@ -78,14 +78,14 @@ pub(super) async fn show(client: &Client, out: &mut Out) -> Result<(), Box<dyn E
     Ok(())
 }
 
-const fn describe(chore: Chore) -> &'static str {
-    match chore {
-        Chore::ReplaceTokens => "is replacing the tokens of its groups",
-        Chore::AwaitReview => {
+const fn describe(step: PendingStep) -> &'static str {
+    match step {
+        PendingStep::ReplaceTokens => "is replacing the tokens of its groups",
+        PendingStep::AwaitReview => {
             "keeps its gossip key until you have reviewed its members, and run `quorate secure-join confirm-review` there"
         }
-        Chore::AwaitNodes => "waits for the nodes that lag",
-        Chore::ReplaceKeys => {
+        PendingStep::AwaitNodes => "waits for the nodes that lag",
+        PendingStep::ReplaceKeys => {
             "is replacing its gossip key and node CA; `quorate status` names any obstacle"
         }
     }

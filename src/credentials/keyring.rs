@@ -165,6 +165,7 @@ impl KeysHandler {
             if !self
                 .local
                 .issuer()
+                .nodes
                 .gives_keys_to(sender.remote.party.name.as_str())
             {
                 return failed("this node was issued only a certificate");

@@ -22,7 +22,7 @@ use rand::seq::SliceRandom as _;
 use rcgen::{KeyPair, SigningKey as _};
 use tokio::time::{Instant, timeout};
 
-use super::issuer::TIMEOUT;
+use super::admission::TIMEOUT;
 use super::message::{self, Proof, Request, TokenFault};
 use super::proof::{self, read_token};
 use super::response::{self, Details, Grant, Reply, Response};

@@ -2,13 +2,13 @@
 //! (ADR 30).
 //!
 //! ```text
-//!  Joiner --TLS, verifies the server--> Issuer on the leader --> rules --> login::Verifier
+//!  Joiner --TLS, verifies the server--> Admissions on the leader --> rules --> login::Verifier
 //!    | proof from the platform             | one raft command: record and token
 //!    +<------------- Grant ----------------+
 //! ```
 //!
-//! `decide` is pure, and holds the decisions. `admission` applies them to a request, and `review` to the
-//! nodes that are enrolled.
+//! `decide` is pure, and holds the decisions. [`Admissions`] applies them to a request, and [`Reviews`] to the
+//! nodes that are enrolled. [`Issuer`] lists all parts of the server's side.
 //!
 //! A proof or a key never appears in a log or an error.
 //!
@@ -16,9 +16,9 @@
 
 mod admin;
 mod admission;
+mod answer;
 mod backoff;
 pub mod decide;
-mod duties;
 mod exchange;
 mod groups;
 mod inventory;
@@ -26,6 +26,7 @@ mod issuer;
 mod joiner;
 mod message;
 mod node_ca;
+mod nodes;
 mod policy;
 pub mod proof;
 mod rehearsal;
@@ -34,20 +35,28 @@ mod response;
 mod rights;
 mod rotation;
 mod rules;
+mod server;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod trust;
 
+pub use admission::{Admissions, Joiners};
+pub use answer::Answer;
 pub use backoff::Backoff;
 pub use exchange::{AgentToken, Client, JoinFailure};
-pub use issuer::{Issuer, Server};
+pub use groups::{Groups, Reviews};
+pub use issuer::Issuer;
 pub use joiner::Joiner;
+pub use nodes::Nodes;
 pub use policy::Policy;
 pub use rehearsal::NoToken;
-pub use rights::majority::Digests;
+pub use rights::Rights;
+pub use rights::majority::{Digests, Majority};
 pub use rotation::status::Status;
-pub use rotation::{Chore, rereads};
+pub use rotation::{PendingStep, Rotation, rereads};
 pub use rules::Rules;
+pub use server::Server;
 pub use stored::{
     StoredCredentials, former_name, has_enrolled, has_same_sources, unused_enrolment,
 };

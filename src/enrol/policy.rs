@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use arc_swap::ArcSwap;
 use quorate_base::host::lock;
 use quorate_base::log::error;
-use quorate_base::types::NodeName;
+use quorate_base::types::{NodeName, Warning};
 use quorate_config::{Config, EnrolmentConfig, JoinRule};
 use quorate_raft::Raft;
 use quorate_state::State;
@@ -84,6 +84,16 @@ impl Policy {
             lists,
             holder,
         }
+    }
+
+    /// The warning that this server lacks the plug-in of a rule.
+    pub(super) fn plugin_warning(&self) -> Option<Warning> {
+        self.rules.token_groups.iter().find_map(|inventory| {
+            let Warning { line, advice } = lock(&inventory.plugin_fault).clone()?;
+            let group = &inventory.rule.group;
+            let line = format!("this server cannot list the machines of the group {group}: {line}");
+            Some(Warning::new(line, advice))
+        })
     }
 
     /// The group that has the lasting token with this digest.

@@ -25,7 +25,7 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Why a joiner is not admitted.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Denial {
+pub struct Denial {
     /// What the joiner learns.
     pub(super) failure: Failure,
     /// What only the log shows: the content of the rules.

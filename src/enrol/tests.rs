@@ -5,7 +5,7 @@ use data_encoding::HEXLOWER;
 use quorate_base::types::{JoinTokenText, NodeId};
 use rcgen::SigningKey as _;
 
-use super::issuer::check_form;
+use super::admission::form::check_form;
 use super::message::{self, Proof, Request};
 use super::proof::{aws_session_name, read_token};
 use super::response::Response;

@@ -130,7 +130,7 @@ fn waiting_clients(
     }
     let is_client = |addr: &SocketAddr| {
         let host = SocketAddr::new(addr.ip(), 0)..=SocketAddr::new(addr.ip(), u16::MAX);
-        local.issuer().is_awaited_by(addr.ip()) && evidence.listed.range(host).count() == 1
+        local.issuer().joiners.is_awaited_by(addr.ip()) && evidence.listed.range(host).count() == 1
     };
     let shown: Vec<_> = sources.borrow().iter().map(SourceStatus::now).collect();
     let refused = shown.into_iter().flat_map(|source| source.refused);

@@ -186,7 +186,7 @@ impl Sweeper<'_> {
             if !due.iter().any(|node| members.contains_key(node)) {
                 continue;
             }
-            let Some(list) = local.issuer().list_group(&group).await else {
+            let Some(list) = local.issuer().groups.list_group(&group).await else {
                 continue;
             };
             for (node, member) in members {
@@ -278,7 +278,11 @@ impl Sweeper<'_> {
             return Ok(());
         };
         if let Some(local) = self.cluster.local().filter(|_| cause == Cause::Terminated) {
-            let forgotten = local.issuer().forget_terminated(local, &member, node).await;
+            let forgotten = local
+                .issuer()
+                .nodes
+                .forget_terminated(local, &member, node)
+                .await;
             forgotten.map_err(|error| error.to_string())?;
         }
         let reason = match cause {

@@ -141,7 +141,7 @@ fn quorate(backends: &Backends) -> Group {
     if let Some(count @ 1..) = backends
         .cluster
         .local()
-        .map(|local| local.issuer().reduced_by_reload())
+        .map(|local| local.issuer().rights.reduced_by_reload())
     {
         own.insert("nodes_reduced_by_reload".to_owned(), count.to_string());
     }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use quorate_base::host::why_not_bound;
 use quorate_config::{ApiPlace, CommandLine, Config, Mode};
 use quorate_credentials::secret::history::refusal_of_secret;
+use quorate_pki::ClusterSecret;
 
 use super::CONFIG_DIR;
 use super::change::{File, Kind};

@@ -11,7 +11,7 @@ use quorate_base::types::{Warning, WarningCode, chain, short_list};
 use quorate_cluster::Cluster;
 use quorate_cluster::membership::gossip_keys::changes_to_only;
 use quorate_config::Config;
-use quorate_enrol::{Chore, Status};
+use quorate_enrol::{PendingStep, Status};
 use quorate_gossip::Key;
 use quorate_pki::{ClusterSecret, HasSecret as _, Stage};
 use quorate_raft::Freshness;
@@ -46,7 +46,7 @@ impl Rotation {
         let mut pause = INTERVAL;
         loop {
             let questions = tokio::select! {
-                questions = self.local.issuer().rereads.questions(pause) => questions,
+                questions = self.local.issuer().rotation.rereads.questions(pause) => questions,
                 () = source.reloaded() => Vec::new(),
             };
             Box::pin(source.reread(&self, !questions.is_empty())).await;
@@ -56,8 +56,8 @@ impl Rotation {
             let Some(file) = self.secret.tls.secret() else {
                 continue;
             };
-            let is_idle =
-                file.step().next().is_none() && self.local.issuer().next_chore().is_none();
+            let is_idle = file.step().next().is_none()
+                && self.local.issuer().rotation.pending_step().is_none();
             pause = if is_idle { IDLE_INTERVAL } else { INTERVAL };
             let advanced = Box::pin(self.advance(&file)).await;
             self.warnings
@@ -69,8 +69,8 @@ impl Rotation {
     /// Takes the step that is due. The error says what it waits for.
     async fn advance(&self, file: &ClusterSecret) -> Result<(), Warning> {
         let Some(next) = file.step().next() else {
-            return match self.due_chore().await {
-                Some(chore) => self.do_chore(file, chore).await,
+            return match self.due_step().await {
+                Some(step) => self.take_step(file, step).await,
                 None => Ok(()),
             };
         };
@@ -94,15 +94,15 @@ impl Rotation {
     }
 
     /// `None` unless this server leads, and its state is the one that the cluster will go on with.
-    async fn due_chore(&self) -> Option<Chore> {
+    async fn due_step(&self) -> Option<PendingStep> {
         let raft = self.local.raft();
         if !self.local.is_leader() || self.local.backups.awaits_restore(raft) {
             return None;
         }
-        self.local.issuer().next_chore()?;
+        self.local.issuer().rotation.pending_step()?;
         // A new leader may not have applied the last note yet.
         raft.read_barrier(Freshness::Lease).await.ok()?;
-        self.local.issuer().next_chore()
+        self.local.issuer().rotation.pending_step()
     }
 
     /// The servers of this datacenter, and of the linked ones that share the file, that are behind.
@@ -137,23 +137,23 @@ impl Rotation {
         join_all(asked).await.concat()
     }
 
-    async fn do_chore(&self, file: &ClusterSecret, chore: Chore) -> Result<(), Warning> {
+    async fn take_step(&self, file: &ClusterSecret, step: PendingStep) -> Result<(), Warning> {
         let issuer = self.local.issuer();
-        let result = match chore {
-            Chore::AwaitReview => return Err(review(file, &issuer.unenrolled())),
-            Chore::AwaitNodes => {
-                let names = short_list(issuer.nodes_lacking());
+        let result = match step {
+            PendingStep::AwaitReview => return Err(review(file, &issuer.nodes.unenrolled())),
+            PendingStep::AwaitNodes => {
+                let names = short_list(issuer.rotation.nodes_lacking());
                 return Err(waiting(
                     &format!("these nodes do not trust the new CA yet: {names}"),
                     "Running nodes follow by themselves. Revoke those that do not.",
                 ));
             }
-            Chore::ReplaceTokens => issuer.replace_group_tokens(&self.local).await,
-            Chore::ReplaceKeys => {
+            PendingStep::ReplaceTokens => issuer.rotation.replace_group_tokens(&self.local).await,
+            PendingStep::ReplaceKeys => {
                 self.replace_gossip_key(file)
                     .await
                     .map_err(|why| failed(&why))?;
-                issuer.complete_rotation(&self.local).await
+                issuer.rotation.complete_rotation(&self.local).await
             }
         };
         result.map_err(|error| failed(&chain(&error)))

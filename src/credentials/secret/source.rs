@@ -59,7 +59,7 @@ impl Source {
 
     /// Switches to the source's content if that has changed. An unusable one only raises a warning.
     pub(super) async fn reread(&mut self, rotation: &Rotation, operator_waits: bool) {
-        self.is_asked |= rotation.local.issuer().was_asked_for_stage();
+        self.is_asked |= rotation.local.issuer().rotation.was_asked_for_stage();
         let is_reloaded = self.settings.has_changed().unwrap_or_default();
         let config = Arc::clone(&self.settings.borrow_and_update());
         let taken = if let Some(path) = config.secret.file.clone() {

@@ -1,48 +1,126 @@
-//! Gathers the facts for the decision about one request, and writes the result.
+//! Admits a node. A request passes these steps:
+//!
+//! 1. `serve` reads it, and sends it on to the leader, through `relay` if need be.
+//! 2. [`Admissions::enrol`] checks its `form`, verifies its proof, and lets [`decide`](crate::decide) decide.
+//! 3. One [`Admission`] goes into the log.
+//! 4. `certificate` builds the reply.
 
+mod certificate;
+pub(crate) mod form;
+mod joiners;
 mod name_conflicts;
 mod platform;
-pub(crate) mod refusals;
-pub(crate) mod relay;
-pub(crate) mod repeats;
+mod refusals;
+mod relay;
+mod repeats;
 mod room;
+mod serve;
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 
 use data_encoding::HEXLOWER;
 use quorate_api::enrolment::Operation;
 use quorate_api::login::Failure;
 use quorate_base::acl::{self, ApiCaller, Body, Level, Object, Resource};
-use quorate_base::host::lock;
+use quorate_base::host::{Clock, LogLimiter, lock};
 use quorate_base::log::info;
-use quorate_base::tls::sha256;
+use quorate_base::tls::{Tls, sha256};
 use quorate_base::types::{Announcement, Health, JoinTokenText, MemberStatus, NodeId, NodeName};
-use quorate_pki::HasSecret as _;
-use quorate_state::enrolment::{
-    Admission, Basis, Change, Contact, ContactStatus, Digest, Method, refusal,
-};
+use quorate_directory::Directory;
+use quorate_gossip::Gossip;
+use quorate_raft::Raft;
+use quorate_state::enrolment::{Admission, Basis, Change, Contact, ContactStatus, Method, refusal};
 use quorate_state::{Applied, SERF_HEALTH};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
-use crate::admission::repeats::Run;
-use crate::admission::room::make_room;
+use crate::backoff::Returns;
 use crate::decide::{Admitted, Candidate, Claim, Holder, Lists, Origin, Refusal, Rule, Step};
 use crate::inventory::{Reader, Turn};
-use crate::issuer::{JOINING_MS, check_form};
 use crate::message::{Caller, Proof, Request};
+use crate::node_ca::NodeCas;
+use crate::nodes::JOINING_MS;
+use crate::policy::Policies;
 use crate::remedy::{self, not_enabled};
 use crate::response::Reply;
 use crate::rules::{Denial, refused};
-use crate::{Issuer, Policy, Server};
+use crate::trust::{server_cas, token_keys};
+use crate::{Nodes, Policy, Server};
+use form::check_form;
+use refusals::Refusals;
+use repeats::{Repeats, Run};
+use room::make_room;
 
-impl Issuer {
-    pub(super) async fn enrol(
+pub(crate) use certificate::NodeRegistry;
+pub use joiners::Joiners;
+pub(crate) use platform::Verdict;
+pub(crate) use serve::TIMEOUT;
+
+/// Admits nodes and signs their certificates.
+#[derive(Debug)]
+pub struct Admissions {
+    policy: Arc<Policies>,
+    raft: Raft,
+    gossip: Gossip,
+    clock: Arc<Clock>,
+    tls: Tls,
+    directory: Directory,
+    nodes: Arc<Nodes>,
+    cas: Arc<NodeCas>,
+    joiners: Arc<Joiners>,
+    connections: Semaphore,
+    next_turn: Mutex<Instant>,
+    returns: Mutex<Returns>,
+    repeats: Mutex<Repeats>,
+    log_limiter: Mutex<LogLimiter<String>>,
+    refused_nodes: Mutex<Refusals>,
+}
+
+impl Admissions {
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "one for each handle that it uses"
+    )]
+    pub(crate) fn new(
+        policy: Arc<Policies>,
+        raft: Raft,
+        gossip: Gossip,
+        clock: Arc<Clock>,
+        tls: Tls,
+        directory: Directory,
+        nodes: Arc<Nodes>,
+        cas: Arc<NodeCas>,
+        joiners: Arc<Joiners>,
+    ) -> Self {
+        Self {
+            policy,
+            raft,
+            gossip,
+            clock,
+            tls,
+            directory,
+            nodes,
+            cas,
+            joiners,
+            connections: Semaphore::new(serve::CONNECTIONS_MAX),
+            next_turn: Mutex::new(Instant::now()),
+            returns: Mutex::default(),
+            repeats: Mutex::default(),
+            log_limiter: Mutex::default(),
+            refused_nodes: Mutex::default(),
+        }
+    }
+
+    async fn enrol(
         &self,
         server: &impl Server,
         request: &Request,
         challenge: &[u8; 32],
         caller: &Caller,
     ) -> Result<Reply, Denial> {
-        check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
+        check_form(request, challenge, &self.tls.server_name())
+            .map_err(|error| refused(error.to_string()))?;
         let run = Run::of(request, caller);
         if let Some(run) = &run {
             lock(&self.repeats).take_turn(run)?;
@@ -52,12 +130,12 @@ impl Issuer {
             lock(&self.repeats).note(run, decided.as_ref().err());
         }
         let admission = decided?;
-        self.end_meeting(server, caller).await;
+        self.end_name_conflict(server, caller).await;
         let state = self.raft.shared_state();
         let is_new = !admission.replaced.is_empty()
             || state.enrolment().record(request.name.as_str()).is_none();
         let change = self.change_for(server, admission, request, caller)?;
-        let ca = self.active_ca(server).await?;
+        let ca = self.cas.active_ca(server).await?;
         self.commit(server, change).await?;
         if is_new {
             info!(target: "agent.server", member = %request.name, "node enrolled");
@@ -66,7 +144,7 @@ impl Issuer {
     }
 
     async fn commit(&self, server: &impl Server, change: Change) -> Result<(), Denial> {
-        match self.change(server, change).await? {
+        match self.nodes.change(server, change).await? {
             Applied::Refused(reason) => Err(refused(reason)),
             _ => Ok(()),
         }
@@ -92,7 +170,7 @@ impl Issuer {
             granted: &granted.unwrap_or_default(),
             has_met_owner: self.has_met_owner(request),
             has_owner_left: !state.has_node(request.name.as_str()),
-            origin: self.origin(request, &self.gossip.own()),
+            origin: self.joiners.origin(request),
             now_ms: self.clock.now_ms(),
         };
         let holder = |name: &NodeName| self.holder(name, request, caller);
@@ -101,7 +179,8 @@ impl Issuer {
         if candidate.origin == (Origin::Predecessor { may_follow: false }) {
             return Err(refuse(&Refusal::ClientsHeld));
         }
-        let (mut lists, mut turns) = (Lists::new(), BTreeMap::<String, Turn>::new());
+        let mut lists = Lists::new();
+        let mut turns = BTreeMap::<String, Turn>::new();
         let is_renewal = {
             let situation = policy.situation(&state, &lists, &holder);
             // Before the proof, because a rule would offer a new name once its platform calls it otherwise.
@@ -115,7 +194,7 @@ impl Issuer {
                 .situation(&state, &lists, &holder)
                 .admit(&candidate, claim.as_ref());
             let refusal = match decided {
-                Ok(_) if self.is_server(request.name.as_str()) => {
+                Ok(_) if self.nodes.is_server(request.name.as_str()) => {
                     let remedy = "Set another `node_name` on the client, and restart it.";
                     return Err(refused("a server has this name").with_remedy(remedy));
                 }
@@ -133,14 +212,14 @@ impl Issuer {
             };
             let Refusal::NoList(group) = &refusal else {
                 if refusal.awaits_name() {
-                    self.end_meeting(server, caller).await;
+                    self.end_name_conflict(server, caller).await;
                 } else if refusal == Refusal::Stored(refusal::NAME_IN_USE) {
-                    self.meet_owner(server, request).await;
+                    self.note_name_conflict(server, request).await;
                 }
-                let retry_after = turns.values().map(|turn| turn.next_in).max();
-                let retry_after = retry_after.filter(|_| {
-                    matches!(refusal, Refusal::Unmet { .. } | Refusal::OwnerRuns { .. })
-                });
+                let depends_on_list =
+                    matches!(refusal, Refusal::Unmet { .. } | Refusal::OwnerRuns { .. });
+                let next_list = turns.values().map(|turn| turn.next_in).max();
+                let retry_after = if depends_on_list { next_list } else { None };
                 return Err(Denial {
                     retry_after,
                     ..refuse(&refusal)
@@ -161,9 +240,14 @@ impl Issuer {
     /// A lookup can take seconds. If the group is narrowed or deleted meanwhile, the command that did so has
     /// not seen this node.
     fn check_rule_is_unchanged(&self, used: &Policy, decided: &Admission) -> Result<(), Failure> {
-        let (now, method) = (self.policy.current(), &decided.record.method);
+        let now = self.policy.current();
+        let method = &decided.record.method;
         let is_unchanged = now.rule_set.of(method) == used.rule_set.of(method);
-        is_unchanged.then_some(()).ok_or_else(rules_changed)
+        if is_unchanged {
+            Ok(())
+        } else {
+            Err(rules_changed())
+        }
     }
 
     /// The inner error is that of a token which does not work. An enrolled node may not need one.
@@ -174,7 +258,8 @@ impl Issuer {
         challenge: &[u8; 32],
         is_renewal: bool,
     ) -> Result<Result<Claim, Refusal>, Denial> {
-        let (name, policy) = (request.name.as_str(), self.policy.current());
+        let name = request.name.as_str();
+        let policy = self.policy.current();
         let admitted = match &request.proof {
             Proof::AclToken(token) if policy.settings.auto_encrypt.allow_tls => {
                 let rights = server.authorize(&ApiCaller::with_token(token))?;
@@ -217,11 +302,12 @@ impl Issuer {
         name: &str,
         policy: &Policy,
     ) -> Result<Rule, Refusal> {
-        let (digest, state) = (sha256(secret), self.raft.shared_state());
+        let digest = sha256(secret);
+        let state = self.raft.shared_state();
         if let Some(rule) = policy.rule_set.of_token(&digest) {
             return Ok(rule.clone());
         }
-        let mut keys = self.token_keys(digest).into_iter();
+        let mut keys = token_keys(&self.tls, digest).into_iter();
         let key = keys.find(|key| state.enrolment().has_token(key));
         if key.is_none() && !JoinTokenText::is_marked(secret) {
             return Err(Refusal::UnknownToken(digest));
@@ -236,12 +322,6 @@ impl Issuer {
         verdict.map_err(Refusal::Stored)?;
         let rights = state.granted_by(&key).cloned().unwrap_or_default();
         Ok(Rule::of_join_token(key, rights))
-    }
-
-    /// The keys under which a join token with this digest counts, starting with that for a new token.
-    pub(super) fn token_keys(&self, digest: Digest) -> Vec<Digest> {
-        let secret = self.tls.secret();
-        secret.map_or_else(|| vec![digest], |secret| secret.token_keys(digest))
     }
 
     /// The change that carries a decision out.
@@ -260,8 +340,13 @@ impl Issuer {
         let now_ms = record.renewed_ms;
         let has_token = record.method != Method::AutoEncrypt
             && server.authorize(&ApiCaller::default())?.is_enforced();
-        admission.token =
-            has_token.then(|| node_token(request, self.links_for(record, basis), now_ms));
+        if has_token {
+            let datacenter = self.gossip.own().datacenter.to_string();
+            let links = policy
+                .rule_set
+                .first_links(&state, record, basis, &datacenter);
+            admission.token = Some(node_token(request, links, now_ms));
+        }
         admission.is_name_in_use = holder(&request.name) == Holder::Other;
         if admission.replaced.is_empty()
             && state.enrolment().record(request.name.as_str()).is_none()
@@ -277,7 +362,7 @@ impl Issuer {
             let stored = Refusal::Stored(reason);
             return Err(remedy::refuse(&stored, request, caller, &policy));
         }
-        admission.server_cas = Some(self.server_cas());
+        admission.server_cas = Some(server_cas(&self.tls));
         let earlier = state.contact(request.name.as_str());
         let checked_ms = (basis != Basis::Record).then_some(now_ms);
         admission.contact = Some(contact(request, caller, earlier, checked_ms));
@@ -287,7 +372,7 @@ impl Issuer {
 
     /// The name under which a renamed machine can go on, because its join token is spent. A copy of a
     /// running machine gets none.
-    pub(super) fn former_name(&self, request: &Request, caller: &Caller) -> Option<NodeName> {
+    fn former_name(&self, request: &Request, caller: &Caller) -> Option<NodeName> {
         let state = self.raft.shared_state();
         let former = state
             .enrolment()
@@ -301,7 +386,8 @@ impl Issuer {
     }
 
     fn holder(&self, name: &NodeName, request: &Request, caller: &Caller) -> Holder {
-        let (named, state) = (self.gossip.named(name.as_str()), self.raft.shared_state());
+        let named = self.gossip.named(name.as_str());
+        let state = self.raft.shared_state();
         let record = state.enrolment().record(name.as_str());
         // With `auto_encrypt` the joiner has the gossip key, and needs no enrolment to be a member.
         let is_weak = matches!(request.proof, Proof::AclToken(_))
@@ -317,8 +403,8 @@ impl Issuer {
             named.iter().all(|member| state.has_lost_name(&member.info)) && !is_weak && {
                 let now_ms = self.clock.now_ms();
                 let has_failed = state.health(name.as_str(), SERF_HEALTH) == Some(Health::Critical);
-                let id = state.node_id(name.as_str()).filter(|_| !has_failed);
-                id.is_some_and(|id| id != request.node_id)
+                let id = state.node_id(name.as_str());
+                !has_failed && id.is_some_and(|id| id != request.node_id)
                     || record.is_some_and(|node| now_ms.abs_diff(node.renewed_ms) < JOINING_MS)
             };
         let is_other = |info| !is_joiner(info) && !state.has_lost_name(info);

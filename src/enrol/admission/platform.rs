@@ -9,13 +9,14 @@ use quorate_base::log::warn;
 use quorate_config::Platform;
 use tokio::time::Instant;
 
+use super::Admissions;
+use crate::Server;
 use crate::decide::Admitted;
 use crate::rules::{Denial, refused};
-use crate::{Issuer, Server};
 
-type Verdict = Result<Admitted, Denial>;
+pub(crate) type Verdict = Result<Admitted, Denial>;
 
-impl Issuer {
+impl Admissions {
     /// Carries out `Operation::Verify`.
     pub(crate) async fn verify_here(&self, operation: &Operation) -> Verdict {
         let Operation::Verify {
@@ -33,7 +34,7 @@ impl Issuer {
     }
 
     /// Asks one other server at most, and none if the platform throttles, because they share its quota.
-    pub(crate) async fn verify_anywhere(
+    pub(super) async fn verify_anywhere(
         &self,
         server: &impl Server,
         operation: Operation,
@@ -42,15 +43,14 @@ impl Issuer {
         if !is_unavailable(&own) {
             return own;
         }
-        let json = server.ask_another(operation).await;
-        let theirs = json.and_then(|it| serde_json::from_str::<Verdict>(it.expose()).ok());
+        let theirs: Option<Verdict> = server.ask_another(operation).await;
         let Some(theirs) = theirs.filter(|it| !is_unavailable(it) && self.has_rule_of(it)) else {
             return own;
         };
         let error = own
             .err()
             .map_or_default(|denial| denial.failure.to_string());
-        if lock(&self.refusals)
+        if lock(&self.log_limiter)
             .allow(error.clone(), Instant::now())
             .is_some()
         {
@@ -59,7 +59,7 @@ impl Issuer {
         theirs
     }
 
-    pub(crate) fn with_time_to_return(&self, mut denial: Denial) -> Denial {
+    pub(super) fn with_time_to_return(&self, mut denial: Denial) -> Denial {
         if !denial.failure.is_refusal() {
             denial.retry_after = Some(lock(&self.returns).next_pause());
         }

@@ -15,22 +15,22 @@ const GENERAL_ADVICE: &str = "No specific remedy is known. Run `quorate prefligh
 
 /// The last refusal of one node.
 #[derive(Debug)]
-pub(crate) struct RefusedNode {
-    pub(crate) name: NodeName,
-    pub(crate) node_id: NodeId,
+pub(super) struct RefusedNode {
+    pub(super) name: NodeName,
+    pub(super) node_id: NodeId,
     /// The address that it advertises, which tells machines behind one NAT apart.
-    pub(crate) address: IpAddr,
-    pub(crate) error: String,
-    pub(crate) remedy: Option<String>,
-    pub(crate) at: Instant,
+    pub(super) address: IpAddr,
+    pub(super) error: String,
+    pub(super) remedy: Option<String>,
+    pub(super) at: Instant,
 }
 
 /// The refused nodes, the most recent last.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals(VecDeque<RefusedNode>);
+pub(super) struct Refusals(VecDeque<RefusedNode>);
 
 impl Refusals {
-    pub(crate) fn note(&mut self, refusal: RefusedNode) {
+    pub(super) fn note(&mut self, refusal: RefusedNode) {
         self.forget(refusal.node_id, refusal.address);
         if self.0.len() == NODES_MAX {
             self.0.pop_front();
@@ -39,18 +39,18 @@ impl Refusals {
     }
 
     /// A repair may have changed the node's id or its address. Another machine with its name is still refused.
-    pub(crate) fn forget(&mut self, node_id: NodeId, address: IpAddr) {
+    pub(super) fn forget(&mut self, node_id: NodeId, address: IpAddr) {
         self.0
             .retain(|refusal| refusal.node_id != node_id && refusal.address != address);
     }
 
-    pub(crate) fn has(&self, node_id: NodeId) -> bool {
+    pub(super) fn has(&self, node_id: NodeId) -> bool {
         self.0.iter().any(|refusal| refusal.node_id == node_id)
     }
 
     /// Names the nodes that still try, with the causes and remedies of the first few by name.
     /// So the text stays the same while they take turns.
-    pub(crate) fn warning(&mut self) -> Option<Warning> {
+    pub(super) fn warning(&mut self) -> Option<Warning> {
         let counts_for = WarningCode::EnrolmentRefused.clear_after();
         self.0.retain(|refusal| refusal.at.elapsed() < counts_for);
         let mut all: Vec<_> = self.0.iter().collect();

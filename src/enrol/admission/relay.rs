@@ -10,35 +10,34 @@ use quorate_api::enrolment::Operation;
 use quorate_base::acl::Secret;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
+use super::Admissions;
+use crate::Server;
 use crate::message::{Caller, Request};
 use crate::response::Reply;
-use crate::{Issuer, Server};
 
 /// The follower's side. Returns `None` if the leader does not answer.
-pub(crate) async fn relay(
+pub(super) async fn relay(
     server: &impl Server,
     leader: SocketAddr,
     enrolment: (&Request, &[u8; 32], &Caller),
 ) -> Option<Reply> {
     let operation = Operation::Relay(pack(&enrolment).as_str().into());
-    let json = server.ask_leader(leader, operation).await?;
-    let packed: &str = serde_json::from_str(json.expose()).ok()?;
+    let packed: String = server.ask_leader(leader, operation).await?;
     Reply::decode(&BASE64.decode(packed.as_bytes()).ok()?).ok()
 }
 
-impl Issuer {
+impl Admissions {
     /// The leader's side.
     pub(crate) async fn answer_relayed(
         &self,
         server: &impl Server,
         relayed: &Secret,
-    ) -> Result<Value, NodeError> {
+    ) -> Result<String, NodeError> {
         let malformed = || NodeError::Invalid("the relayed enrolment is malformed".to_owned());
         let (request, challenge, caller) = unpack(relayed.expose()).ok_or_else(malformed)?;
         let response = self.respond(server, &request, &challenge, &caller).await;
-        Ok(pack(&response).into())
+        Ok(pack(&response))
     }
 }
 

@@ -19,7 +19,7 @@ const CLIENTS_MAX: usize = 10_000;
 
 /// One run of a client. After a restart it is verified at once.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Run {
+pub(super) struct Run {
     public_key: Vec<u8>,
     name: NodeName,
     generation: Option<u64>,
@@ -27,7 +27,7 @@ pub(crate) struct Run {
 
 impl Run {
     /// `None` if the request has no cloud identity.
-    pub(crate) fn of(request: &Request, caller: &Caller) -> Option<Self> {
+    pub(super) fn of(request: &Request, caller: &Caller) -> Option<Self> {
         matches!(request.proof, Proof::Platform { .. }).then(|| Self {
             public_key: request.public_key.clone(),
             name: request.name.clone(),
@@ -37,7 +37,7 @@ impl Run {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Repeats {
+pub(super) struct Repeats {
     refused: BTreeMap<Run, Denial>,
     /// When the repeated verifications so far are paid for.
     paid_at: Option<Instant>,
@@ -45,7 +45,7 @@ pub(crate) struct Repeats {
 
 impl Repeats {
     /// Takes a turn for a verification, or else returns the client's last refusal.
-    pub(crate) fn take_turn(&mut self, run: &Run) -> Result<(), Denial> {
+    pub(super) fn take_turn(&mut self, run: &Run) -> Result<(), Denial> {
         let Some(last) = self.refused.get(run) else {
             return Ok(());
         };
@@ -59,7 +59,7 @@ impl Repeats {
     }
 
     /// Only a refusal costs a turn, so a repaired fleet gets in at full speed.
-    pub(crate) fn note(&mut self, run: Run, denial: Option<&Denial>) {
+    pub(super) fn note(&mut self, run: Run, denial: Option<&Denial>) {
         if let Some(refusal) = denial.filter(|denial| denial.failure.is_refusal()) {
             if self.refused.len() >= CLIENTS_MAX && !self.refused.contains_key(&run) {
                 self.refused.pop_first();

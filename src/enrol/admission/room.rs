@@ -12,7 +12,7 @@ const CROWDED: usize = RECORDS_MAX - 500;
 const EVICTED_MAX: usize = 1_000;
 
 /// The oldest records of nodes that do not run, as many as the table would have too many with `new`.
-pub(crate) fn make_room(
+pub(super) fn make_room(
     enrolment: &Enrolment,
     new: &Record,
     holder: impl Fn(&NodeName) -> Holder,

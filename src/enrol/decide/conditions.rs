@@ -2,12 +2,11 @@
 
 use std::net::IpAddr;
 
-use quorate_base::acl::NodeRights;
 use quorate_config::TokenRule;
 use quorate_directory::RunningMachine;
 use quorate_state::enrolment::{GroupMember, Record};
 
-use super::{Admitted, Candidate, Origin, Records, Refusal, Situation, check_not_revoked};
+use super::{Admitted, Candidate, Records, Refusal, Situation, check_not_revoked};
 
 /// The condition of a rule that a machine does not meet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,18 +39,7 @@ impl<R: Records> Situation<'_, R> {
         let Some(address) = address else {
             return true;
         };
-        let node = Candidate {
-            name: &record.name,
-            key: &record.public_key,
-            address,
-            former_key: None,
-            former_name: None,
-            granted: &NodeRights::default(),
-            has_met_owner: false,
-            has_owner_left: false,
-            origin: Origin::Here,
-            now_ms: record.renewed_ms,
-        };
+        let node = Candidate::of_record(record, address);
         // A machine that is switched off has no address in the list.
         let is_listed = || {
             let member = GroupMember::of(record).filter(|member| member.machine.is_some());

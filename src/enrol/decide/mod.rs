@@ -77,7 +77,28 @@ pub struct Candidate<'a> {
     pub now_ms: u64,
 }
 
-impl Candidate<'_> {
+impl<'a> Candidate<'a> {
+    /// An enrolled node at this address, for comparing it with a rule. It asks for nothing new.
+    pub fn of_record(record: &'a Record, address: IpAddr) -> Self {
+        static NO_RIGHTS: NodeRights = NodeRights {
+            services: Vec::new(),
+            policies: Vec::new(),
+            dns: false,
+        };
+        Self {
+            name: &record.name,
+            key: &record.public_key,
+            address,
+            former_key: None,
+            former_name: None,
+            granted: &NO_RIGHTS,
+            has_met_owner: false,
+            has_owner_left: false,
+            origin: Origin::Here,
+            now_ms: record.renewed_ms,
+        }
+    }
+
     fn record(&self, admitted: Admitted) -> Record {
         Record {
             name: self.name.clone(),

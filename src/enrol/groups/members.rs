@@ -11,13 +11,14 @@ use quorate_base::types::{NodeName, short_list};
 use quorate_state::enrolment::{Change, Group, Record};
 use quorate_state::{Command, Deregistration};
 
+use super::Groups;
+use crate::Server;
 use crate::decide::{Holder, Lists};
-use crate::{Issuer, Server};
 
 /// How many nodes are shut out at a time, so that other writes get their turn.
 const BATCH: usize = 64;
 
-impl Issuer {
+impl Groups {
     /// The records that the rules with these ids have admitted. A revocation outlasts its group.
     fn members(&self, rule_ids: &[&str]) -> Vec<Record> {
         let is_member = |record: &&Record| {
@@ -59,10 +60,12 @@ impl Issuer {
         name: &str,
         rule_ids: &[&str],
     ) -> Result<Vec<NodeName>, NodeError> {
-        let (policy, mut members) = (self.policy.current(), self.members(rule_ids));
+        let policy = self.policy.current();
+        let mut members = self.members(rule_ids);
         // Where the nodes are is read before the list, because addresses are reused.
         let state = self.raft.shared_state();
-        let (mut lists, mut trouble) = (Lists::new(), None);
+        let mut lists = Lists::new();
+        let mut trouble = None;
         if let Some(inventory) = policy.rules.token_group(name)
             && inventory.rule.machines.is_some()
             && !members.is_empty()
@@ -106,7 +109,7 @@ impl Issuer {
         }
         if !names.is_empty() {
             server.reach_live_servers().await?;
-            self.tell_nodes();
+            self.nodes.tell_nodes();
         }
         Ok(names)
     }
@@ -117,7 +120,8 @@ impl Issuer {
         server: &impl Server,
         record: &Record,
     ) -> Result<Option<NodeName>, NodeError> {
-        let (member, state) = (record.name.as_str(), self.raft.shared_state());
+        let member = record.name.as_str();
+        let state = self.raft.shared_state();
         let is_same = |now: &Record| {
             !now.is_revoked && now.public_key == record.public_key && now.method == record.method
         };
@@ -125,10 +129,11 @@ impl Issuer {
             return Ok(None);
         }
         let id = state.enrolled_id(member).unwrap_or_default();
-        self.change(server, Change::ForgetWithId(member.to_owned(), id))
+        self.nodes
+            .change(server, Change::ForgetWithId(member.to_owned(), id))
             .await?;
         // The node may be cut off, and then would not leave by itself.
-        if state.has_node(member) && !self.is_server(member) {
+        if state.has_node(member) && !self.nodes.is_server(member) {
             let deregistration = Deregistration {
                 node: member.to_owned(),
                 service_id: None,

@@ -3,23 +3,25 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::NodeError;
-use quorate_base::acl::NodeRights;
-use quorate_base::host::{lock, sleep_to_tick};
+use quorate_base::host::{Clock, lock, sleep_to_tick};
 use quorate_base::log::{debug, info};
 use quorate_base::types::{FleetInterval, MemberStatus, NodeId, NodeName, Warning, short_list};
-use quorate_directory::MachineList;
+use quorate_directory::{Directory, MachineList};
+use quorate_gossip::Gossip;
+use quorate_raft::Raft;
 use quorate_state::State;
-use quorate_state::enrolment::{Admission, Change, Class, Contact, ContactStatus, Digest, Record};
+use quorate_state::enrolment::{Admission, Class, Contact, ContactStatus, Digest, Record};
 use tokio::time::{Instant, sleep};
 
-use crate::decide::{Candidate, Holder, Lists, Origin, Refusal};
+use crate::decide::{Candidate, Holder, Lists, Refusal};
 use crate::inventory::{Inventory, Reader};
-use crate::{Issuer, Policy, Server, remedy};
+use crate::policy::Policies;
+use crate::{Majority, Nodes, Policy, Server, remedy};
 
 const TICK: Duration = Duration::from_secs(1);
 /// How often the leader looks whether the review of a group is due. That visits every record.
@@ -48,7 +50,7 @@ struct Node {
 
 /// What the last review of a group has found.
 #[derive(Debug, Default)]
-pub(crate) struct Findings {
+struct Findings {
     at_ms: u64,
     /// Each node as it was then, and why it did not meet the rule.
     nodes: BTreeMap<NodeName, (Node, Option<Refusal>)>,
@@ -73,7 +75,8 @@ impl Node {
     /// Its present record, unless more has happened to the node than a renewal.
     fn unchanged_in<'s>(&self, state: &'s State) -> Option<&'s Record> {
         let name = self.record.name.as_str();
-        let (record, contact) = (state.enrolment().record(name)?, state.contact(name)?);
+        let record = state.enrolment().record(name)?;
+        let contact = state.contact(name)?;
         let renewed = Record {
             renewed_ms: record.renewed_ms,
             ..self.record.clone()
@@ -92,14 +95,49 @@ impl Node {
     }
 }
 
-impl Issuer {
+/// Reviews the nodes of all groups while this server leads.
+#[derive(Debug)]
+pub struct Reviews {
+    policy: Arc<Policies>,
+    raft: Raft,
+    gossip: Gossip,
+    clock: Arc<Clock>,
+    directory: Directory,
+    nodes: Arc<Nodes>,
+    majority: Arc<Majority>,
+    /// What the last review of each group has found.
+    findings: Mutex<BTreeMap<String, Findings>>,
+}
+
+impl Reviews {
+    pub(crate) fn new(
+        policy: Arc<Policies>,
+        raft: Raft,
+        gossip: Gossip,
+        clock: Arc<Clock>,
+        directory: Directory,
+        nodes: Arc<Nodes>,
+        majority: Arc<Majority>,
+    ) -> Self {
+        Self {
+            policy,
+            raft,
+            gossip,
+            clock,
+            directory,
+            nodes,
+            majority,
+            findings: Mutex::default(),
+        }
+    }
+
     /// Runs until the agent stops. A reload begins all reviews anew.
-    pub(crate) async fn run_reviews(&self, server: &impl Server) {
+    pub(crate) async fn run(&self, server: &impl Server) {
         loop {
             sleep_to_tick(TICK).await;
-            lock(&self.reviews).clear();
+            lock(&self.findings).clear();
             let policy = self.policy.current();
-            if self.may_review(&policy) && self.has_shared_settings() {
+            if self.may_review(&policy) && self.majority.has_shared_settings() {
                 let groups = &policy.rules.token_groups;
                 let reviews = join_all(
                     groups
@@ -131,7 +169,9 @@ impl Issuer {
     #[expect(clippy::infinite_loop, reason = "a reload or a new leader cancels it")]
     async fn watch_group(&self, server: &impl Server, policy: &Policy, inventory: &Inventory) {
         let group = inventory.rule.group.as_str();
-        let (mut due, mut pause, mut last_absent) = (Instant::now(), INTERVAL, None);
+        let mut due = Instant::now();
+        let mut pause = INTERVAL;
+        let mut last_absent = None;
         loop {
             let state = self.raft.shared_state();
             let nodes = self.nodes_of(&state, policy, group);
@@ -147,7 +187,8 @@ impl Issuer {
                 } else {
                     (Arc::default(), true)
                 };
-                let (lists, count) = (Lists::from([(group.to_owned(), list)]), nodes.len());
+                let lists = Lists::from([(group.to_owned(), list)]);
+                let count = nodes.len();
                 let nodes = self.review(server, policy, (group, &lists), nodes).await;
                 let nobody = |_: &NodeName| Holder::Nobody;
                 let expired = policy
@@ -162,7 +203,7 @@ impl Issuer {
                 pause = pause.min(if is_settled { INTERVAL } else { RETRY });
                 due = Instant::now() + pause;
                 last_absent = latest;
-                lock(&self.reviews).insert(group.to_owned(), findings);
+                lock(&self.findings).insert(group.to_owned(), findings);
             }
             sleep(SCAN.at(state.enrolment().len())).await;
         }
@@ -174,10 +215,11 @@ impl Issuer {
             let name = record.name.as_str();
             let contact = state.contact(name)?;
             let shown = contact.token.and_then(|digest| policy.group_of(&digest));
-            [record.method.group(), shown]
-                .contains(&Some(group))
-                .then_some(())?;
-            let id = state.node_id(name).filter(|_| !record.is_revoked)?;
+            let belongs_to_group = record.method.group() == Some(group) || shown == Some(group);
+            if !belongs_to_group || record.is_revoked {
+                return None;
+            }
+            let id = state.node_id(name)?;
             let member = roster
                 .get(id)
                 .filter(|it| it.status == MemberStatus::Alive)?;
@@ -188,7 +230,7 @@ impl Issuer {
                 id: state.enrolled_id(name)?,
                 contact: contact.clone(),
                 moved_to,
-                unknown_token: contact.token.filter(|_| shown.is_none()),
+                unknown_token: if shown.is_none() { contact.token } else { None },
             };
             Some((record.name.clone(), node))
         };
@@ -197,7 +239,7 @@ impl Issuer {
 
     /// Drops the findings about nodes that have left or lost their names, and returns whether a node needs a review.
     fn follow_nodes(&self, group: &str, nodes: &BTreeMap<NodeName, Node>) -> bool {
-        let mut reviews = lock(&self.reviews);
+        let mut reviews = lock(&self.findings);
         let reviewed = &mut reviews.entry(group.to_owned()).or_default().nodes;
         reviewed.retain(|name, (earlier, _)| {
             let key = nodes.get(name).map(|node| &node.record.public_key);
@@ -239,21 +281,10 @@ impl Issuer {
             };
             let holder = |other: &NodeName| match state.enrolment().record(other.as_str()) {
                 _ if *other == name => Holder::Joiner,
-                Some(record) if self.is_running(&state, record) => Holder::Other,
+                Some(record) if self.nodes.is_running(&state, record) => Holder::Other,
                 _ => Holder::Nobody,
             };
-            let candidate = Candidate {
-                name: &name,
-                key: &node.record.public_key,
-                address: node.address(),
-                former_key: None,
-                former_name: None,
-                granted: &NodeRights::default(),
-                has_met_owner: false,
-                has_owner_left: false,
-                origin: Origin::Here,
-                now_ms: record.renewed_ms,
-            };
+            let candidate = Candidate::of_record(record, node.address());
             let verdict = policy
                 .situation(&state, lists, &holder)
                 .review(&candidate, group);
@@ -302,9 +333,9 @@ impl Issuer {
         admission.server_cas = Some(state.server_cas_of(member).unwrap_or_default().to_vec());
         admission.node_id = Some(node.id);
         admission.contact = Some(contact);
-        self.change(server, admission.into()).await?;
+        self.nodes.change(server, admission.into()).await?;
         if is_changed {
-            self.tell_nodes();
+            self.nodes.tell_nodes();
         }
         Ok(())
     }
@@ -322,11 +353,12 @@ impl Issuer {
 
     async fn expire(&self, server: &impl Server, records: &[&Record]) {
         for record in records {
-            let (member, state) = (record.name.as_str(), self.raft.shared_state());
+            let member = record.name.as_str();
+            let state = self.raft.shared_state();
             // The node may have returned while the list was read.
             if state.enrolment().record(member) == Some(record) {
                 let id = state.enrolled_id(member).unwrap_or_default();
-                let forgotten = self.forget_terminated(server, member, id).await;
+                let forgotten = self.nodes.forget_terminated(server, member, id).await;
                 if forgotten.inspect_err(log_failure).is_err() {
                     return;
                 }
@@ -335,20 +367,11 @@ impl Issuer {
         }
     }
 
-    /// A list for the removal of terminated clients; `None` without `machines`, or if no lookup is due yet.
-    pub async fn list_group(&self, group: &str) -> Option<Arc<MachineList>> {
-        let policy = self.policy.current();
-        let inventory = policy
-            .rules
-            .token_group(group)
-            .filter(|it| it.rule.machines.is_some())?;
-        inventory.ask(Reader::Removal, &self.directory).await.list
-    }
-
     /// When a node last met the rule of its group in a review, and what any review has found against it.
     pub(crate) fn last_review(&self, name: &NodeName) -> (Option<u64>, Option<Warning>) {
-        let (mut passed_ms, mut warning) = (None, None);
-        for findings in lock(&self.reviews).values() {
+        let mut passed_ms = None;
+        let mut warning = None;
+        for findings in lock(&self.findings).values() {
             match findings.nodes.get(name) {
                 None | Some((_, Some(Refusal::NoList(_)))) => {}
                 Some((_, None)) => passed_ms = Some(findings.at_ms),
@@ -363,7 +386,7 @@ impl Issuer {
     /// The leader's warning about running nodes that do not meet their rule.
     pub fn review_warning(&self) -> Option<Warning> {
         let mut names = Vec::new();
-        for findings in lock(&self.reviews).values() {
+        for findings in lock(&self.findings).values() {
             let failed = findings
                 .nodes
                 .iter()
@@ -388,24 +411,6 @@ impl Issuer {
                 "{advice} If you do not know the machine, run `quorate secure-join revoke {first}`.{others}"
             ),
         ))
-    }
-
-    /// The warning that this server cannot read the list of a group.
-    pub fn list_warning(&self) -> Option<Warning> {
-        if let Some(warning) = self.plugin_warning() {
-            return Some(warning);
-        }
-        let policy = self.policy.current();
-        let mut groups = policy.rules.token_groups.iter();
-        let Warning { line, advice } = groups.find_map(|inventory| {
-            let trouble = inventory.trouble()?;
-            Some(remedy::unlisted(&inventory.rule.group, &trouble.warning))
-        })?;
-        let advice = format!(
-            "{advice} Enrolled nodes keep serving, but new machines may have to wait, and terminated ones stay listed."
-        );
-        let is_leader = self.raft.view().borrow().is_leader;
-        is_leader.then(|| Warning::new(line, advice))
     }
 }
 

@@ -5,19 +5,23 @@
 //! leads, and would admit no new machine.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use quorate_base::host::lock;
 use quorate_base::log::{debug, warn};
-use quorate_base::tls::sha256;
+use quorate_base::tls::{Tls, sha256};
 use quorate_base::types::{RaftId, Warning};
+use quorate_gossip::Gossip;
 use quorate_pki::HasSecret as _;
+use quorate_raft::Raft;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::{Issuer, Server};
+use crate::Server;
+use crate::policy::Policies;
 
 /// How long the settings may differ before a server warns or hands over. Chosen: longer than a reload
 /// of all servers takes.
@@ -61,14 +65,34 @@ struct Situation {
 
 /// What this server has found out about its settings.
 #[derive(Debug, Default)]
-pub(crate) struct Comparison {
+struct Comparison {
     /// The situation in which a majority was seen to share them.
     shared: Option<Situation>,
     /// What differs, and since when.
     difference: Option<(&'static str, Instant)>,
 }
 
-impl Issuer {
+/// Compares this server's settings with those of the voters.
+#[derive(Debug)]
+pub struct Majority {
+    policy: Arc<Policies>,
+    raft: Raft,
+    gossip: Gossip,
+    tls: Tls,
+    comparison: Mutex<Comparison>,
+}
+
+impl Majority {
+    pub(crate) fn new(policy: Arc<Policies>, raft: Raft, gossip: Gossip, tls: Tls) -> Self {
+        Self {
+            policy,
+            raft,
+            gossip,
+            tls,
+            comparison: Mutex::default(),
+        }
+    }
+
     pub(crate) fn digests(&self) -> Digests {
         let settings = &self.policy.of_files().settings.secure_join;
         let rules = settings
@@ -120,7 +144,10 @@ impl Issuer {
             shared: is_shared.then_some(now),
             difference: what.map(|what| (what, since)),
         };
-        if let Some((_, voter)) = majority.filter(|_| is_leader && self.difference().is_some()) {
+        if let Some((_, voter)) = majority
+            && is_leader
+            && self.difference().is_some()
+        {
             warn!(target: "agent.server", to = %voter,
                 "handing leadership over: most servers have other settings for secure join");
             if let Err(error) = self.raft.transfer_leader(Some(voter)).await {
@@ -147,7 +174,7 @@ impl Issuer {
     /// The warning that no majority has this server's settings.
     pub fn difference_warning(&self) -> Option<Warning> {
         // Without its plug-in, a rule has another digest, because its secret keys are unknown.
-        if self.plugin_warning().is_some() {
+        if self.policy.current().plugin_warning().is_some() {
             return None;
         }
         Some(Warning::new(

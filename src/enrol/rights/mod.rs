@@ -5,17 +5,22 @@
 pub(crate) mod majority;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use quorate_api::NodeError;
 use quorate_base::acl::{Kind, Links, NodeRights, Object};
-use quorate_base::log::info;
+use quorate_base::log::{info, warn};
 use quorate_base::types::{Warning, short_list};
+use quorate_gossip::Gossip;
+use quorate_raft::Raft;
 use quorate_state::State;
 use quorate_state::acl::{Acls, Change};
 use quorate_state::enrolment::{Basis, Enrolment, Method, Record};
 
 use crate::decide::RuleSet;
-use crate::{Issuer, Policy, Server};
+use crate::policy::Policies;
+use crate::{Nodes, Policy, Server};
 
 /// How many tokens are changed in one round, because each change wakes all blocking queries.
 const CHANGES_MAX: usize = 100;
@@ -35,6 +40,21 @@ impl RuleSet {
     pub(super) fn most_rights(&self, state: &State, record: &Record) -> NodeRights {
         let known = self.rights_of(state, record);
         known.unwrap_or_else(|| self.common_rights(record))
+    }
+
+    /// The links of the token for a node that is being admitted.
+    pub(super) fn first_links(
+        &self,
+        state: &State,
+        record: &Record,
+        basis: Basis,
+        datacenter: &str,
+    ) -> Links {
+        let rights = match basis {
+            Basis::JoinToken(key) => state.granted_by(&key).cloned(),
+            Basis::Verified | Basis::Record => self.rights_of(state, record),
+        };
+        links(state, &rights.unwrap_or_default(), record, datacenter)
     }
 
     /// What all successors of its rule grant.
@@ -78,7 +98,8 @@ impl Alignment {
             *self = Self::default();
             self.rules = rules.clone();
         }
-        let (acls, enrolment) = (state.acls(), state.enrolment());
+        let acls = state.acls();
+        let enrolment = state.enrolment();
         // A renewal keeps the token, but may be admitted by another rule.
         let renewed = enrolment.changed_since(&self.enrolment);
         self.due.extend(renewed.cloned());
@@ -119,7 +140,8 @@ impl Alignment {
     ) -> Option<Object> {
         let record = state.enrolment().record(name)?;
         let token = state.acls().get(Kind::Token, record.accessor.as_ref()?)?;
-        let (now, known) = (token.links()?, rules.rights_of(state, record));
+        let now = token.links()?;
+        let known = rules.rights_of(state, record);
         if known.as_ref().is_none_or(NodeRights::is_empty) && !NodeRights::were_granted(now) {
             return None;
         }
@@ -137,45 +159,64 @@ impl Alignment {
             wanted.templates.retain(|it| now.templates.contains(it));
             wanted.policies.retain(|it| now.policies.contains(it));
         }
-        let mut token = (*now != wanted).then(|| token.clone())?;
+        if *now == wanted {
+            return None;
+        }
+        let mut token = token.clone();
         *token.links_mut()? = wanted;
         Some(token)
     }
 }
 
-impl Issuer {
-    /// The links of the token for a node that is being admitted.
-    pub(super) fn links_for(&self, record: &Record, basis: Basis) -> Links {
-        let (state, policy) = (self.raft.shared_state(), self.policy.current());
-        let rights = match basis {
-            Basis::JoinToken(key) => state.granted_by(&key).cloned(),
-            Basis::Verified | Basis::Record => policy.rule_set.rights_of(&state, record),
-        };
-        let datacenter = self.gossip.own().datacenter.to_string();
-        links(&state, &rights.unwrap_or_default(), record, &datacenter)
+/// Applies the rules to the tokens of enrolled nodes.
+#[derive(Debug)]
+pub struct Rights {
+    policy: Arc<Policies>,
+    raft: Raft,
+    gossip: Gossip,
+    nodes: Arc<Nodes>,
+    reduced_by_reload: AtomicUsize,
+}
+
+impl Rights {
+    pub(crate) fn new(
+        policy: Arc<Policies>,
+        raft: Raft,
+        gossip: Gossip,
+        nodes: Arc<Nodes>,
+    ) -> Self {
+        Self {
+            policy,
+            raft,
+            gossip,
+            nodes,
+            reduced_by_reload: AtomicUsize::new(0),
+        }
     }
 
-    /// The records of the running nodes for which `is_wanted` holds, by name.
-    pub(super) fn running<'a>(
-        &self,
-        state: &'a State,
-        is_wanted: impl Fn(&Record) -> bool,
-    ) -> Vec<&'a Record> {
-        let records = state.enrolment().records();
-        let wanted = records.filter(|record| !record.is_revoked && is_wanted(record));
-        wanted
-            .filter(|record| self.is_running(state, record))
-            .collect()
+    /// Counts and logs what a reload has taken from running nodes. `earlier` is the policy before it.
+    pub(super) fn note_reload(&self, earlier: &Policy) {
+        let nodes = self.count_reduced(earlier);
+        if nodes > 0 {
+            warn!(target: "agent.server", nodes, "the new rules take rights from running nodes");
+        }
+        self.reduced_by_reload.store(nodes, Ordering::Relaxed);
+    }
+
+    /// How many running nodes have fewer rights under the rules of the last reload.
+    pub fn reduced_by_reload(&self) -> usize {
+        self.reduced_by_reload.load(Ordering::Relaxed)
     }
 
     /// How many running nodes have fewer rights now than under the policy `earlier`.
-    pub(super) fn count_reduced(&self, earlier: &Policy) -> usize {
+    fn count_reduced(&self, earlier: &Policy) -> usize {
         let state = self.raft.shared_state();
         let policy = self.policy.current();
-        let (now, next) = (&earlier.rule_set, &policy.rule_set);
+        let now = &earlier.rule_set;
+        let next = &policy.rule_set;
         let has_lost =
             |before: &[String], after: &[String]| before.iter().any(|name| !after.contains(name));
-        let reduced = self.running(&state, |record| {
+        let reduced = self.nodes.running(&state, |record| {
             let before = now.most_rights(&state, record);
             let after = next.most_rights(&state, record);
             (next.lacks_rule(record) && !now.lacks_rule(record))
@@ -193,7 +234,9 @@ impl Issuer {
         }
         let state = self.raft.shared_state();
         let policy = self.policy.current();
-        let records = self.running(&state, |record| policy.rule_set.lacks_rule(record));
+        let records = self
+            .nodes
+            .running(&state, |record| policy.rule_set.lacks_rule(record));
         let first = records.first()?;
         let (claims, _) = first.method.rule()?;
         let names = short_list(records.iter().map(|record| &record.name));
@@ -211,7 +254,8 @@ impl Issuer {
 
     /// Whether a new proof may show which rule admits the node.
     pub(super) fn is_rule_uncertain(&self, name: &str) -> bool {
-        let (state, policy) = (self.raft.shared_state(), self.policy.current());
+        let state = self.raft.shared_state();
+        let policy = self.policy.current();
         let rules = &policy.rule_set;
         state.enrolment().record(name).is_some_and(|record| {
             rules.of(&record.method).is_none()
@@ -234,7 +278,7 @@ impl Issuer {
         for (member, token) in outdated {
             server.commit(Change::Update(token).into()).await?;
             info!(target: "agent.server", member, "updated the rights of an enrolled node");
-            self.tell_nodes();
+            self.nodes.tell_nodes();
         }
         Ok(())
     }
@@ -322,12 +366,14 @@ mod tests {
     #[test]
     fn leader_looks_only_at_the_nodes_that_a_change_concerns() {
         let rules = [rule("a", &json!({"policies": ["granted"]}))];
-        let (mut state, mut alignment) = (State::default(), Alignment::default());
+        let mut state = State::default();
+        let mut alignment = Alignment::default();
         // Returns how many nodes were due, and how many tokens were written.
         let mut settle = |state: &mut State, rules: &[JoinRule]| {
             let rules = &set_of(rules);
             alignment.follow(state, rules);
-            let (due, mut written) = (alignment.due.len(), 0);
+            let due = alignment.due.len();
+            let mut written = 0;
             while !alignment.due.is_empty() {
                 for (_, token) in alignment.outdated_tokens(state, rules, "dc1") {
                     run(state, Change::Update(token));

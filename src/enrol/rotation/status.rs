@@ -1,18 +1,15 @@
-//! How far a rotation of the secret file has come in one datacenter, and which nodes are running.
+//! How far a rotation of the secret file has come in one datacenter.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
-use quorate_base::types::{Health, MemberStatus};
 use quorate_gossip::members::alive_servers;
 use quorate_pki::{HasSecret as _, Stage};
-use quorate_state::enrolment::Record;
-use quorate_state::{SERF_HEALTH, State};
 use serde::{Deserialize, Serialize};
 
-use crate::issuer::JOINING_MS;
-use crate::{Chore, Issuer};
+use super::{PendingStep, Rotation};
+use crate::trust::{has_other_cas, server_cas};
 
 /// The body of `/v1/secure-join/status`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -30,7 +27,7 @@ pub struct Status {
     pub unenrolled: Vec<String>,
     /// What is left of a rotation after the leader has dropped the old file.
     #[serde(default)]
-    pub next: Option<Chore>,
+    pub next: Option<PendingStep>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -79,7 +76,7 @@ impl Status {
     }
 }
 
-impl Issuer {
+impl Rotation {
     /// Where this server's secret file stands. Only a rotation makes anybody ask.
     pub(crate) fn tell_stage(&self) -> Stage {
         self.is_asked_for_stage.store(true, Ordering::Relaxed);
@@ -113,52 +110,23 @@ impl Issuer {
         }
     }
 
-    /// See [`Status::unenrolled`].
-    pub fn unenrolled(&self) -> Vec<String> {
-        let (state, roster) = (self.raft.shared_state(), self.gossip.roster());
-        let alive = roster
-            .iter()
-            .filter(|member| member.status == MemberStatus::Alive);
-        let clients = alive
-            .map(|member| &member.info)
-            .filter(|own| own.server().is_none());
-        let unenrolled = clients.filter(|client| {
-            state.enrolment().record(client.name.as_str()).is_none() || state.has_lost_name(client)
-        });
-        let mut names: Vec<_> = unenrolled.map(|client| client.name.to_string()).collect();
-        names.sort();
-        names
-    }
-
     pub(crate) fn status(&self) -> Status {
         let mut status = Status {
-            unenrolled: self.unenrolled(),
-            next: self.next_chore(),
+            unenrolled: self.nodes.unenrolled(),
+            next: self.pending_step(),
             ..self.servers_status()
         };
-        let (state, own) = (self.raft.shared_state(), self.server_cas());
+        let state = self.raft.shared_state();
+        let own = server_cas(&self.tls);
         let records = state.enrolment().records();
         for record in records.filter(|record| !record.is_revoked) {
             let name = record.name.to_string();
-            if !self.is_running(&state, record) {
+            if !self.nodes.is_running(&state, record) {
                 status.absent.push(name);
-            } else if self.has_other_cas(&name, &own) {
+            } else if has_other_cas(&state, &name, &own, &own) {
                 status.lagging.push(name);
             }
         }
         status
-    }
-
-    /// This server's member list may be wrong, so a node also counts as running while it passes in
-    /// the catalog. So does one that has just enrolled, and that gossip does not know yet.
-    pub(crate) fn is_running(&self, state: &State, record: &Record) -> bool {
-        let name = record.name.as_str();
-        let mut named = self.gossip.named(name);
-        named.retain(|member| record.is_revoked || !state.has_lost_name(&member.info));
-        named
-            .iter()
-            .any(|member| member.status == MemberStatus::Alive)
-            || state.health(name, SERF_HEALTH) == Some(Health::Passing)
-            || named.is_empty() && self.clock.now_ms().abs_diff(record.renewed_ms) < JOINING_MS
     }
 }

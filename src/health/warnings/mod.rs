@@ -61,10 +61,10 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::CatalogNotWritable,   |agent, _| acl::not_writable(&agent.services)),
     (Code::ServerNotAdmitted,    |_, now| now.formation.not_admitted.clone()),
     (Code::NodesOutsideRule,     |agent, _| outside_rules(&agent.cluster)),
-    (Code::MachineListFailed,    |agent, _| issuer(&agent.cluster)?.list_warning()),
-    (Code::StateNearlyFull,      |agent, _| issuer(&agent.cluster)?.crowding()),
-    (Code::ServersDiffer,        |agent, _| issuer(&agent.cluster)?.difference_warning()),
-    (Code::EnrolmentRefused,     |agent, _| issuer(&agent.cluster)?.refusal_warning()),
+    (Code::MachineListFailed,    |agent, _| issuer(&agent.cluster)?.groups.list_warning()),
+    (Code::StateNearlyFull,      |agent, _| issuer(&agent.cluster)?.nodes.crowding()),
+    (Code::ServersDiffer,        |agent, _| issuer(&agent.cluster)?.majority.difference_warning()),
+    (Code::EnrolmentRefused,     |agent, _| issuer(&agent.cluster)?.admissions.refusal_warning()),
     (Code::RequestsRefused,      |agent, _| agent.cluster.router.workers().refusals().warning()),
 ];
 
@@ -152,7 +152,10 @@ impl Monitor {
 
 fn outside_rules(cluster: &Cluster) -> Option<Warning> {
     let issuer = issuer(cluster)?;
-    Warning::joined([issuer.missing_rule_warning(), issuer.review_warning()])
+    Warning::joined([
+        issuer.rights.missing_rule_warning(),
+        issuer.reviews.review_warning(),
+    ])
 }
 
 /// `None` on a client.

@@ -240,7 +240,7 @@ fn sources(cluster: &Cluster, formation: &FormationStatus) -> Vec<Source> {
         (Reason::NodeIdConflict, _) => !moved.contains(&refusal.address),
         (Reason::KeyMismatch, Some(server)) => {
             let addr = refusal.address.parse::<SocketAddr>();
-            !addr.is_ok_and(|addr| server.issuer().is_awaited_by(addr.ip()))
+            !addr.is_ok_and(|addr| server.issuer().joiners.is_awaited_by(addr.ip()))
         }
         _ => true,
     };

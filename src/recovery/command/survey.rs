@@ -227,5 +227,5 @@ pub(super) fn met(cluster: &Cluster) -> BTreeMap<SocketAddr, ClusterId> {
 /// The cluster of a client that has lately been refused an enrolment for it.
 fn enrolling(cluster: &Cluster) -> Option<ClusterId> {
     let local = cluster.local()?;
-    local.issuer().other_cluster(FRESH)
+    local.issuer().joiners.other_cluster(FRESH)
 }

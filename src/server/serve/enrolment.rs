@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use quorate_api::enrolment::Operation;
 use quorate_api::{ErrorKind, NodeError};
-use quorate_base::acl::{ApiCaller, Authorizer, Secret};
+use quorate_base::acl::{ApiCaller, Authorizer};
 use quorate_base::tls::Channel;
 use quorate_base::types::{RaftId, chain};
 use quorate_gossip::members::other_servers;
@@ -16,14 +16,15 @@ use quorate_pki::{ClusterSecret, HasSecret as _};
 use quorate_state::limits::Caller;
 use quorate_state::{Applied, Command};
 use rand::seq::IteratorRandom as _;
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use super::audit::Outcome;
 use super::local::Local;
 use super::majority;
 use crate::protocol::{Request, Response, call};
 use crate::rpc::Enrolments;
-use quorate_enrol::{Digests, Issuer, Server, Status};
+use quorate_enrol::{Answer, Digests, Issuer, Server, Status};
 
 /// How long the leader waits for a server's stage. The server may have to run its `secret_command`.
 const STAGE_TIMEOUT: Duration =
@@ -73,14 +74,18 @@ impl Server for Local {
         majority::setting(&self.raft.status(), own, ask).await
     }
 
-    async fn ask_another(&self, operation: Operation) -> Option<Secret> {
+    async fn ask_another<T: DeserializeOwned>(&self, operation: Operation) -> Option<T> {
         let members = self.gossip.servers();
         let others = other_servers(&members, self.gossip.own().node_id);
         let to = others.choose(&mut rand::rng())?.info.server()?.rpc_addr;
         self.ask_server(to, operation).await
     }
 
-    async fn ask_leader(&self, leader: SocketAddr, operation: Operation) -> Option<Secret> {
+    async fn ask_leader<T: DeserializeOwned>(
+        &self,
+        leader: SocketAddr,
+        operation: Operation,
+    ) -> Option<T> {
         tokio::select! {
             answer = self.ask_server(leader, operation) => answer,
             () = self.leader_changed(Some(leader)) => None,
@@ -90,7 +95,7 @@ impl Server for Local {
 
 impl Enrolments for Local {
     fn serve(&self, channel: Channel, from: SocketAddr) -> BoxFuture<'_, ()> {
-        self.issuer.serve(self, channel, from).boxed()
+        self.issuer.admissions.serve(self, channel, from).boxed()
     }
 }
 
@@ -99,10 +104,15 @@ impl Local {
         &self.issuer
     }
 
-    async fn ask_server(&self, to: SocketAddr, operation: Operation) -> Option<Secret> {
+    async fn ask_server<T: DeserializeOwned>(
+        &self,
+        to: SocketAddr,
+        operation: Operation,
+    ) -> Option<T> {
         let caller = ApiCaller::server();
         let asked = call::enrolment(operation).send_for(&caller, &self.pool, to, VERIFY_TIMEOUT);
-        asked.await.ok()
+        let json = asked.await.ok()?;
+        serde_json::from_str(json.expose()).ok()
     }
 
     pub(super) async fn enrolment(&self, caller: &ApiCaller, operation: &Operation) -> Response {
@@ -117,28 +127,27 @@ impl Local {
         if *operation == Operation::Stage
             && !caller.is_server
             && self.issuer.tls.secret().is_some_and(may_miss_a_file)
-            && let Err(error) = self.issuer.rereads.ask().await
+            && let Err(error) = self.issuer.rotation.rereads.ask().await
         {
             return Response::Failed(error);
         }
-        let result = match self.issuer.operate(self, operation).await {
-            Ok(status) if *operation == Operation::Status => self.add_stages(caller, status).await,
-            Ok(status) if *operation == Operation::Stages => {
-                self.add_stages(&ApiCaller::server(), status).await
-            }
-            result => result,
+        let mut answer = match self.issuer.operate(self, operation).await {
+            Ok(answer) => answer,
+            Err(NodeError::NoLeader) => return Response::NotLeader,
+            Err(error) => return Response::Failed(error),
         };
-        match result {
-            Ok(json) => Response::Enrolment(json.to_string().as_str().into()),
-            Err(NodeError::NoLeader) => Response::NotLeader,
-            Err(error) => Response::Failed(error),
+        if let Answer::Status(status) = &mut answer {
+            if *operation == Operation::Stages {
+                self.add_stages(&ApiCaller::server(), status).await;
+            } else {
+                self.add_stages(caller, status).await;
+            }
         }
+        Response::Enrolment(json!(answer).to_string().as_str().into())
     }
 
     /// Asks each server of a status where its secret file stands.
-    async fn add_stages(&self, caller: &ApiCaller, status: Value) -> Result<Value, NodeError> {
-        let status = serde_json::from_value::<Status>(status);
-        let mut status = status.map_err(|error| NodeError::Failed(error.to_string()))?;
+    async fn add_stages(&self, caller: &ApiCaller, status: &mut Status) {
         status.linked = self.replica().linked();
         let mut asked = Vec::new();
         for server in &status.servers {
@@ -152,6 +161,5 @@ impl Local {
                 Err(error) => server.error = Some(chain(&error)),
             }
         }
-        Ok(json!(status))
     }
 }

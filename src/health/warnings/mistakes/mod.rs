@@ -212,7 +212,7 @@ fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
 }
 
 fn enrolling_stranger(cluster: &Cluster) -> Option<Warning> {
-    let theirs = issuer(cluster)?.other_cluster(FRESH)?;
+    let theirs = issuer(cluster)?.joiners.other_cluster(FRESH)?;
     let advice = match cluster.membership.cluster() {
         Some(ours) if has_caught_up(theirs, ours) => {
             advice_for_server(cluster, ours, theirs, false)
@@ -305,7 +305,7 @@ pub(super) fn other_secret_file(cluster: &Cluster, tls: &Tls) -> Option<Warning>
 pub(super) fn lacking_ca(cluster: &Cluster, tls: &Tls) -> Option<Warning> {
     let warning = Warning::naming(
         "enrolled nodes lack a CA that this server trusts:",
-        issuer(cluster)?.nodes_lacking(),
+        issuer(cluster)?.rotation.nodes_lacking(),
         "The rotation waits for these nodes. They get the CA once the leader has it; if they \
          do not, `quorate info -why` on them says why. `quorate secure-join status` also \
          shows the nodes that do not run.",
