@@ -4,6 +4,7 @@
 
 pub use crate::common::answer::{Phase, is_private};
 pub use crate::common::aws_identity::{AwsCredentials, AwsSource};
+pub use crate::common::built_in::{AwsSdk, BuiltIn, StorageToken, built_in_providers};
 pub use crate::common::error::{chain, root_cause, sources};
 pub use crate::common::grammar::{Broken, KEYS_MAX, Mistake, Pairs, TEXT_BYTES_MAX, is_plain};
 pub use crate::common::instance::{detect_cloud, instance_metadata};
@@ -23,15 +24,14 @@ pub use crate::exec::plugins;
 
 use crate::common::{aws_identity, grammar, names, redaction, registry};
 use crate::{
-    Answer, Cost, GrammarError, Io, Limits, Lookup, PROVIDERS, Provider, Query, ResolveError, find,
-    tables,
+    Answer, Cost, Environment, GrammarError, Io, Limits, Lookup, Provider, Query, ResolveError,
+    find, tables,
 };
-#[cfg(feature = "aws")]
-use crate::{Environment, aws};
 
 /// The providers of this build, followed by the [plug-ins](plugins) that this process has loaded.
 pub fn providers() -> Vec<&'static dyn Provider> {
-    PROVIDERS.iter().copied().chain(plugins::loaded()).collect()
+    let built_in = built_in_providers().iter().copied();
+    built_in.chain(plugins::loaded()).collect()
 }
 
 /// Splits a config string into keys and values, in their order. It checks only the grammar, not
@@ -116,9 +116,8 @@ pub async fn aws_region(io: &Io, source: AwsSource) -> Result<String, ResolveErr
     if let Some(region) = aws_identity::named_region(io) {
         return Ok(region);
     }
-    #[cfg(feature = "aws")]
-    if source == AwsSource::Chain && matches!(io.environment(), Environment::Process) {
-        return Box::pin(aws::own::region(io)).await;
+    if let Some(sdk) = aws_sdk_for(io, source) {
+        return (sdk.region)(io).await;
     }
     Box::pin(aws_identity::instance_region(io, source)).await
 }
@@ -127,18 +126,22 @@ pub async fn aws_region(io: &Io, source: AwsSource) -> Result<String, ResolveErr
 ///
 /// # Errors
 /// [`ResolveError`] if `source` has none, or does not answer.
-#[cfg_attr(
-    not(feature = "aws"),
-    expect(unused_variables, reason = "only the SDK knows web identities")
-)]
 pub async fn aws_credentials(
     io: &Io,
     source: AwsSource,
     region: &str,
 ) -> Result<AwsCredentials, ResolveError> {
-    #[cfg(feature = "aws")]
-    if source == AwsSource::Chain && matches!(io.environment(), Environment::Process) {
-        return Box::pin(aws::own::credentials(io, region)).await;
+    if let Some(sdk) = aws_sdk_for(io, source) {
+        return (sdk.credentials)(io, region).await;
     }
     Box::pin(aws_identity::credentials(io, source)).await
+}
+
+/// Amazon's SDK, if this build has it and it is to answer for `source`.
+fn aws_sdk_for(io: &Io, source: AwsSource) -> Option<AwsSdk> {
+    if source == AwsSource::Chain && matches!(io.environment(), Environment::Process) {
+        BuiltIn::linked().aws
+    } else {
+        None
+    }
 }

@@ -180,6 +180,24 @@ pub const PROVIDERS: &[&dyn Provider] = &[
     &vultr::PROVIDER,
 ];
 
+const BUILT_IN: BuiltIn = BuiltIn {
+    providers: PROVIDERS,
+    aws: cfg_select! {
+        feature = "aws" => Some(aws::own::SDK),
+        _ => None,
+    },
+    azure_storage_token: cfg_select! {
+        feature = "azure" => Some(azure::STORAGE_TOKEN),
+        _ => None,
+    },
+    gce_storage_token: cfg_select! {
+        feature = "gce" => Some(gce::STORAGE_TOKEN),
+        _ => None,
+    },
+};
+
+inventory::submit!(BUILT_IN);
+
 impl Query {
     /// Parses a `provider=... key=value` string, and validates it as far as possible without I/O.
     ///

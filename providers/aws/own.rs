@@ -1,10 +1,19 @@
 //! Finds this program's own credentials and region, in the same way as a lookup does.
 
-use crate::common::provider::OwnedLookup;
-use crate::{AwsCredentials, Io, Query, ResolveError, Secret};
+use std::sync::Arc;
 
+use crate::common::provider::OwnedLookup;
+use crate::{AwsCredentials, AwsSdk, Io, Query, ResolveError, Secret};
+
+use super::machines::Instances;
 use super::transport::Transport;
 use super::{NAME, account, default_region};
+
+pub(crate) const SDK: AwsSdk = AwsSdk {
+    region: |io| Box::pin(region(io)),
+    credentials: |io, region| Box::pin(credentials(io, region)),
+    task_machines: || Arc::new(Instances { is_task: true }),
+};
 
 fn transport(io: &Io) -> Result<Transport, ResolveError> {
     // The only kind of query that needs no settings.
@@ -12,13 +21,13 @@ fn transport(io: &Io) -> Result<Transport, ResolveError> {
     Ok(Transport::open(OwnedLookup::new(query, io).lookup()))
 }
 
-pub(crate) async fn region(io: &Io) -> Result<String, ResolveError> {
+async fn region(io: &Io) -> Result<String, ResolveError> {
     let transport = transport(io)?;
     let (region, _origin) = default_region::find(&transport, &account::config(&transport)).await?;
     Ok(region)
 }
 
-pub(crate) async fn credentials(io: &Io, region: &str) -> Result<AwsCredentials, ResolveError> {
+async fn credentials(io: &Io, region: &str) -> Result<AwsCredentials, ResolveError> {
     let transport = transport(io)?;
     let config = account::config(&transport);
     let shared = account::from_process(&transport, &config, region, None).await?;

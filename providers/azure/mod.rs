@@ -213,8 +213,10 @@ async fn tagged(
     Ok(resources)
 }
 
+pub(crate) const STORAGE_TOKEN: crate::StorageToken = |lookup| Box::pin(storage_token(lookup));
+
 /// Fetches a token for Azure Storage, whose resource has the same name in all of Azure's clouds.
-pub(crate) async fn storage_token(lookup: Lookup<'_>) -> Result<crate::Secret, ResolveError> {
+async fn storage_token(lookup: Lookup<'_>) -> Result<crate::Secret, ResolveError> {
     let cloud = keys::Cloud {
         manager: "https://storage.azure.com",
         ..keys::cloud(lookup.query.value("environment").unwrap_or_default())

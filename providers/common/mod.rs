@@ -1,10 +1,11 @@
 //! The code that all providers share: queries, results, input and output, and repeated lookups.
 //!
-//! Only `conformance`, `own_cloud` and `watch` may use the list of providers.
+//! It reaches the built-in providers only through `built_in`.
 
 pub(crate) mod answer;
 pub(crate) mod auth;
 pub(crate) mod aws_identity;
+pub(crate) mod built_in;
 pub(crate) mod cloud;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;

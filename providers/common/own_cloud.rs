@@ -8,7 +8,9 @@ use tokio::time::timeout;
 use crate::common::cloud::{MachineAnswer, MachineId, Machines, Notice, Place};
 use crate::common::machine::{Facts, recognise};
 use crate::common::provider::OwnedLookup;
-use crate::{Io, Kind, PROVIDERS, Provider, Query, ResolveError, find, providers};
+use crate::{
+    BuiltIn, Io, Kind, Provider, Query, ResolveError, built_in_providers, find, providers,
+};
 
 /// The time limit of each call.
 const DEADLINE: Duration = Duration::from_secs(15);
@@ -40,7 +42,7 @@ impl OwnCloud {
         let facts = Facts::read(io).await;
         let providers = providers();
         let plugin = queries.iter().map(Query::provider).find(|name| {
-            find(name, PROVIDERS).is_none()
+            find(name, built_in_providers()).is_none()
                 && find(name, &providers)
                     .and_then(Provider::machines)
                     .is_some()
@@ -62,13 +64,12 @@ impl OwnCloud {
         // A replacement needs no provider, which this build may lack.
         let name = if io.machines.is_some() { "auto" } else { name };
         let provider = find(name, &providers);
-        let machines = match &io.machines {
-            Some(machines) => Some(Arc::clone(machines)),
-            #[cfg(feature = "aws")]
-            None if is_task => {
-                Some::<Arc<dyn Machines>>(Arc::new(crate::aws::machines::Instances { is_task }))
-            }
-            None => provider.and_then(Provider::machines),
+        let machines = if let Some(machines) = &io.machines {
+            Some(Arc::clone(machines))
+        } else if is_task && let Some(sdk) = BuiltIn::linked().aws {
+            Some((sdk.task_machines)())
+        } else {
+            provider.and_then(Provider::machines)
         };
         let (provider, machines) = provider.zip(machines).ok_or_else(|| {
             refused(&format!(

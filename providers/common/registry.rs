@@ -4,7 +4,7 @@ use crate::common::grammar::MASK;
 use crate::common::provider::{Limits, Lookup, Pace, Provider};
 use crate::common::redaction;
 use crate::common::resolve;
-use crate::{Answer, Io, Kind, PROVIDERS, Query, QueryError, ResolveError, find, tables};
+use crate::{Answer, Io, Kind, Query, QueryError, ResolveError, built_in_providers, find, tables};
 
 /// A set of providers with unique names. Use it to add providers from another crate. The free
 /// functions, such as `resolve`, know only the built-in providers.
@@ -24,7 +24,7 @@ impl Registry {
     /// The providers of this build.
     pub fn builtin() -> Self {
         Self {
-            providers: PROVIDERS.to_vec(),
+            providers: built_in_providers().to_vec(),
         }
     }
 

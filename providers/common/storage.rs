@@ -3,8 +3,8 @@
 use crate::common::options;
 use crate::common::provider::OwnedLookup;
 use crate::{
-    AwsCredentials, AwsSource, Io, Kind, PROVIDERS, Query, ResolveError, Route, Secret,
-    aws_credentials, tables,
+    AwsCredentials, AwsSource, BuiltIn, Io, Kind, Query, ResolveError, Route, Secret,
+    aws_credentials, built_in_providers, tables,
 };
 
 /// The credentials, proxies and root certificates for the object storage of one cloud.
@@ -21,7 +21,7 @@ impl StorageAccess {
         let bare = |name: &str| {
             Query::from_pairs(
                 vec![("provider".to_owned(), name.to_owned())],
-                &tables(PROVIDERS),
+                &tables(built_in_providers()),
             )
         };
         let query = match queries.iter().find(|query| query.provider() == provider) {
@@ -68,16 +68,15 @@ impl StorageAccess {
     /// There are no credentials, they are refused, or this build lacks the provider.
     pub async fn token(&self) -> Result<Secret, ResolveError> {
         let lookup = self.0.lookup();
-        match lookup.query.provider() {
-            #[cfg(feature = "azure")]
-            "azure" => Box::pin(crate::azure::storage_token(lookup)).await,
-            #[cfg(feature = "gce")]
-            "gce" => Box::pin(crate::gce::storage_token(lookup)).await,
-            _ => {
-                let error = lookup.error(Kind::Query, "get a token for storage");
-                let error = error.with("cause", "this build has no such provider");
-                std::future::ready(Err(error)).await
-            }
-        }
+        let fetch = match lookup.query.provider() {
+            "azure" => BuiltIn::linked().azure_storage_token,
+            "gce" => BuiltIn::linked().gce_storage_token,
+            _ => None,
+        };
+        let Some(fetch) = fetch else {
+            let error = lookup.error(Kind::Query, "get a token for storage");
+            return Err(error.with("cause", "this build has no such provider"));
+        };
+        fetch(lookup).await
     }
 }

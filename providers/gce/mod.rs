@@ -77,8 +77,10 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     instances::read(&session, &settings, members.as_ref(), seen).await
 }
 
+pub(crate) const STORAGE_TOKEN: crate::StorageToken = |lookup| Box::pin(storage_token(lookup));
+
 /// Fetches a token that may write to Cloud Storage. A machine's token has the machine's scopes.
-pub(crate) async fn storage_token(lookup: Lookup<'_>) -> Result<crate::Secret, ResolveError> {
+async fn storage_token(lookup: Lookup<'_>) -> Result<crate::Secret, ResolveError> {
     let rest = crate::Rest::open(lookup, "https://storage.googleapis.com").await?;
     let source = credentials::Source::find(lookup).await?;
     source.token(&rest, sdk::STORAGE_SCOPE).await

@@ -73,6 +73,7 @@ const PROVIDER_MODULES: Levels = &[
     ("options", 5),
     ("names", 5),
     ("definition", 5),
+    ("built_in", 6),
     ("mock", 6),
     ("rest", 7),
     ("cloud", 5),

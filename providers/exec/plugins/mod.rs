@@ -18,7 +18,7 @@ use std::sync::{PoisonError, RwLock};
 pub use check::check;
 
 use crate::common::grammar;
-use crate::{PROVIDERS, Provider, ResolveError, find};
+use crate::{Provider, ResolveError, built_in_providers, find};
 use plugin::Plugin;
 
 const PREFIX: &str = "quorate-provider-";
@@ -111,5 +111,6 @@ fn unknown_provider(text: &str) -> Option<String> {
         .into_iter()
         .find(|it| it.key == "provider")?
         .value;
-    (find(&name, PROVIDERS).is_none() && loaded().all(|it| it.name() != name)).then_some(name)
+    (find(&name, built_in_providers()).is_none() && loaded().all(|it| it.name() != name))
+        .then_some(name)
 }
