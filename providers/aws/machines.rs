@@ -142,11 +142,10 @@ async fn scale_in(metadata: &Metadata<'_>) -> Result<Vec<Notice>, ResolveError> 
         _ => return Ok(Vec::new()),
     };
     let what = format!("scale-in ({state})");
-    Ok(vec![Notice {
-        has_time: false,
-        is_standby: !is_final,
-        ..Notice::new(&what, SCALE_IN_LEAD, is_final)
-    }])
+    let mut notice = Notice::new(&what, SCALE_IN_LEAD, is_final);
+    notice.has_time = false;
+    notice.is_standby = !is_final;
+    Ok(vec![notice])
 }
 
 /// AWS marks an event as completed up to an hour late. So an event also counts as over after its

@@ -68,13 +68,12 @@ pub(super) async fn place(transport: &Transport) -> Result<Option<Place>, Resolv
     let task: Task = rest.get(OPERATION, "task").json().await?;
     let arn =
         Arn::parse(&task.arn).ok_or_else(|| rest.malformed(OPERATION, "no ARN with a region"))?;
-    Ok(Some(Place {
-        region: arn.region.to_owned(),
-        machine: MachineId {
-            scope: arn.scope(),
-            id: task.arn,
-        },
-        zone: task.zone,
-        ..Place::default()
-    }))
+    let mut place = Place::default();
+    arn.region.clone_into(&mut place.region);
+    place.machine = MachineId {
+        scope: arn.scope(),
+        id: task.arn,
+    };
+    place.zone = task.zone;
+    Ok(Some(place))
 }

@@ -34,7 +34,6 @@ pub enum AwsSource {
 
 /// An AWS access key.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct AwsCredentials {
     /// The id of the key.
     pub access_key_id: String,

@@ -222,7 +222,8 @@ mod tests {
     use super::*;
 
     fn policy(keys: &str, default: &[AddressKind]) -> AddressPolicy {
-        let query = Query::parse(&format!("provider=static addrs=a {keys}")).unwrap();
+        let pairs = crate::read_pairs(&format!("provider=any {keys}")).unwrap();
+        let query = Query::from_pairs(pairs, &[("any", &[ADDRESS_KEYS])]).unwrap();
         AddressPolicy::from_query(&query, default).unwrap()
     }
 

@@ -69,10 +69,9 @@ impl Machines for Instances {
             let metadata = own_metadata(lookup, Cloud::Google).await?;
             let preempted = metadata.text(&format!("{INSTANCE}/preempted")).await?;
             if preempted.as_deref() == Some("TRUE") {
-                found.push(Notice {
-                    has_time: false,
-                    ..Notice::new("preemption", PREEMPTION_LEAD, true)
-                });
+                let mut notice = Notice::new("preemption", PREEMPTION_LEAD, true);
+                notice.has_time = false;
+                found.push(notice);
             }
             let event = metadata
                 .text(&format!("{INSTANCE}/maintenance-event"))
@@ -80,10 +79,9 @@ impl Machines for Instances {
             if event.as_deref() == Some("TERMINATE_ON_HOST_MAINTENANCE") {
                 let left = until_maintenance(&metadata).await;
                 let lead = left.unwrap_or(MAINTENANCE_LEAD);
-                found.push(Notice {
-                    has_time: left.is_some(),
-                    ..Notice::new("stop for host maintenance", lead, false)
-                });
+                let mut notice = Notice::new("stop for host maintenance", lead, false);
+                notice.has_time = left.is_some();
+                found.push(notice);
             }
             Ok(())
         })

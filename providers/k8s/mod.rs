@@ -102,11 +102,8 @@ async fn pods(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
             return;
         }
         if let Some(why) = why {
-            lookup.io.notes().add_starting(Starting {
-                instance: instance.clone(),
-                why: why.to_owned(),
-                command: Some(command),
-            });
+            let starting = Starting::new(&instance, why, Some(command));
+            lookup.io.notes().add_starting(starting);
         }
         seen.push(instance);
     };
@@ -142,11 +139,8 @@ async fn endpoints(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveErr
     list.read(&rest, &mut seen.instances, add).await?;
     let is_terminating = |pod: &&Instance| pod.state.as_deref() == Some(slices::TERMINATING);
     for instance in seen.instances.iter().filter(is_terminating) {
-        lookup.io.notes().add_starting(Starting {
-            instance: instance.clone(),
-            why: keys::STILL_RUNS.to_owned(),
-            command: None,
-        });
+        let starting = Starting::new(instance, keys::STILL_RUNS, None);
+        lookup.io.notes().add_starting(starting);
     }
     note_unready(lookup, seen);
     Ok(())

@@ -17,6 +17,16 @@ pub struct Starting {
     pub command: Option<String>,
 }
 
+impl Starting {
+    pub(crate) fn new(instance: &Instance, why: &str, command: Option<String>) -> Self {
+        Self {
+            instance: instance.clone(),
+            why: why.to_owned(),
+            command,
+        }
+    }
+}
+
 impl Answer {
     /// The machines that are being created or started, whether or not they are among the contacts.
     /// `notes` are those of the lookup that gave this answer.

@@ -395,7 +395,8 @@ async fn ask(
         &FakeFiles::default(),
         &[("HTTP_PROXY", "http://proxy.example")],
     );
-    let query = Query::parse("provider=static addrs=a").unwrap();
+    let pairs = crate::read_pairs("provider=any").unwrap();
+    let query = Query::from_pairs(pairs, &[("any", &[])]).unwrap();
     let limits = Limits::default();
     let lookup = Lookup {
         query: &query,
