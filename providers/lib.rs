@@ -54,7 +54,7 @@
 //! 7. Do not log, start tasks, sleep or retry. Do all input and output through [`Io`].
 //! 8. Test with recorded answers in their real form (`tests/mock`), and check each request. The
 //!    provider `http` is an example.
-//! 9. Add a line to `common/conformance/tests/samples.rs` with a query and a good answer. The
+//! 9. Add a line to `conformance/tests/samples.rs` with a query and a good answer. The
 //!    conformance suite plays it, and then every kind of bad answer.
 //!
 //! Providers in other crates do the same and are added to a [`Registry`]. The suite is the module
@@ -73,6 +73,8 @@
 )]
 
 mod common;
+#[cfg(any(test, feature = "conformance"))]
+pub mod conformance;
 pub mod internal;
 #[cfg(test)]
 mod tests;
@@ -109,10 +111,8 @@ mod upcloud;
 mod vsphere;
 mod vultr;
 
-use std::path::PathBuf;
-
 use common::definition::Definition;
-use common::redaction;
+use common::functions::{find, tables};
 #[cfg(any(feature = "aws", feature = "azure"))]
 use common::rest::code;
 #[cfg_attr(
@@ -124,8 +124,6 @@ use common::rest::code;
 )]
 use internal::*;
 
-#[cfg(any(test, feature = "conformance"))]
-pub use common::conformance;
 pub use common::watch;
 
 pub use common::answer::{
@@ -133,6 +131,7 @@ pub use common::answer::{
 };
 pub use common::cloud::{MachineAnswer, MachineId, MachineState, Machines, Notice, Place};
 pub use common::error::{Kind, ResolveError, Retry};
+pub use common::functions::{folders, pace, picture, resolve};
 pub use common::grammar::{GrammarError, Picture};
 pub use common::io::{BoxFuture, Environment, Io, RealHttp, Reply, SystemDns};
 pub use common::keys::{Key, Keys};
@@ -197,75 +196,3 @@ const BUILT_IN: BuiltIn = BuiltIn {
 };
 
 inventory::submit!(BUILT_IN);
-
-impl Query {
-    /// Parses a `provider=... key=value` string, and validates it as far as possible without I/O.
-    ///
-    /// # Errors
-    /// [`QueryError`] for the first mistake. It never contains a secret.
-    pub fn parse(text: &str) -> Result<Self, QueryError> {
-        Self::parse_among(text, &providers())
-    }
-
-    pub(crate) fn parse_among(text: &str, providers: &[&dyn Provider]) -> Result<Self, QueryError> {
-        let tables = tables(providers);
-        let pairs = redaction::read(text, &tables).map_err(QueryError::Grammar)?;
-        Self::checked(pairs, &tables, providers)
-            .map_err(|error| redaction::masked_error(text, error, &tables))
-    }
-
-    fn checked(
-        pairs: Pairs,
-        tables: &[(&'static str, Keys)],
-        providers: &[&dyn Provider],
-    ) -> Result<Self, QueryError> {
-        let query = Self::from_pairs(pairs, tables)?;
-        match find(query.provider(), providers) {
-            Some(provider) => {
-                AddressPolicy::from_query(&query, provider.order(&query))?;
-                provider.check(&query).map(|()| query)
-            }
-            None => Ok(query),
-        }
-    }
-}
-
-/// Renders a config string with secrets redacted and a `^` under the error's position. Returns
-/// `None` if there is nothing to point at, as with a missing key.
-pub fn picture(text: &str, error: &QueryError) -> Option<Picture> {
-    redaction::picture(text, error, &tables(&providers()))
-}
-
-/// Returns the directories from which the query reads files, if any. Watch them to learn when the
-/// result may have changed. Watching the files themselves is not enough, because they are often
-/// replaced.
-pub fn folders(query: &Query) -> Vec<PathBuf> {
-    find(query.provider(), &providers()).map_or_else(Vec::new, |provider| provider.folders(query))
-}
-
-/// Returns the minimum delays between repeated lookups of `query`. An unknown provider has no
-/// minimum.
-pub fn pace(query: &Query) -> Pace {
-    find(query.provider(), &providers()).map_or_else(Pace::default, |provider| provider.pace(query))
-}
-
-/// Resolves a query within the default [`Limits`].
-///
-/// # Errors
-/// [`ResolveError`] if nothing could be read, or if a response did not have the form of the API.
-///
-/// # Cancel safety
-/// Dropping the future ends the lookup and leaves nothing behind.
-pub async fn resolve(query: &Query, io: &Io) -> Result<Answer, ResolveError> {
-    resolve_within(query, io, &Limits::default()).await
-}
-
-fn tables(providers: &[&dyn Provider]) -> Vec<(&'static str, Keys)> {
-    let table = |provider: &&dyn Provider| (provider.name(), provider.keys());
-    providers.iter().map(table).collect()
-}
-
-fn find<'a>(name: &str, providers: &[&'a dyn Provider]) -> Option<&'a dyn Provider> {
-    let mut known = providers.iter().copied();
-    known.find(|provider| provider.name() == name)
-}

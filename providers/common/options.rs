@@ -245,27 +245,6 @@ async fn pem(lookup: Lookup<'_>, path: &str) -> Result<Vec<u8>, ResolveError> {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn ca_precedence_is_vendor_file_vendor_directory_system_file() {
-        use crate::{Environment, FakeDns, FakeFiles, Io, Limits, Query};
-
-        let files = ["/ca/..data", "/ca/a", "/ca/b", "/system"].into_iter();
-        let files = files.fold(FakeFiles::default(), |files, path| files.with(path, path));
-        for (keys, variable, wanted) in [
-            ("consul", "CONSUL_CAPATH", "/ca/a\n/ca/b\n"),
-            ("nomad", "NOMAD_CAPATH", "/ca/a\n/ca/b\n"),
-            ("nomad ca_file=/ca/b", "NOMAD_CAPATH", "/ca/b"),
-            ("nomad", "CONSUL_CAPATH", "/system"),
-        ] {
-            let variables = Environment::fixed([(variable, "/ca"), ("SSL_CERT_FILE", "/system")]);
-            let io = &Io::new(variables, FakeDns::default()).with_files(files.clone());
-            let query = &Query::parse(&format!("provider={keys} service=a")).unwrap();
-            let limits = &Limits::default();
-            let found = route(Lookup { query, io, limits }).await.unwrap().roots_pem;
-            assert_eq!(found.as_deref(), Some(wanted.as_bytes()), "{keys}");
-        }
-    }
-
     #[test]
     fn every_form_of_host_becomes_a_url() {
         let rows = [
@@ -281,12 +260,6 @@ mod tests {
         for (host, url) in rows {
             assert_eq!(host_url(host, 8006), url);
             assert_eq!(check_host(host), Ok(()), "{host}");
-        }
-        for provider in ["proxmox", "vsphere category_name=a"] {
-            for host in ["pve:port", "root@pve", "ftp://pve"] {
-                let text = format!("provider={provider} tag_name=a host={host}");
-                assert!(crate::Query::parse(&text).is_err(), "{text}");
-            }
         }
     }
 }

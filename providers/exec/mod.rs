@@ -13,20 +13,17 @@
 //! the program's standard error, so the program must not print secrets there.
 
 mod argv;
-pub mod plugins;
 mod printed;
-mod run;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
 use crate::common::keys::check_number;
+use crate::common::program::{self, kind, with_exit_status};
 use crate::{
     ADDRESS_KEYS, About, Command, Definition, Key, Kind, Lookup, Query, ResolveError, Seen,
 };
-
-use run::{kind, with_exit_status};
 
 const NAME: &str = "exec";
 
@@ -74,8 +71,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let error = |kind| ResolveError::new(kind, NAME, CALL).with("program", &program);
     let mut stderr = Vec::new();
     let output = lookup.io.exec().run(command, None, &mut stderr).await;
-    let output = output
-        .map_err(|cause| run::with_last_line(error(kind(&cause)), &stderr).with_source(cause))?;
+    let output = output.map_err(|cause| {
+        program::with_last_line(error(kind(&cause)), &stderr).with_source(cause)
+    })?;
     let is_partial = output.code == code(lookup.query) && output.code.is_some();
     if output.code != Some(0) && !is_partial {
         return Err(with_exit_status(error(Kind::Unavailable), &output));
@@ -102,7 +100,7 @@ fn command(lookup: Lookup<'_>) -> Result<Command, ResolveError> {
         let error = ResolveError::new(Kind::Query, NAME, "check the query");
         error.with("command", &why)
     })?;
-    let mut command = run::command(
+    let mut command = program::command(
         lookup.io,
         lookup.limits,
         argv,

@@ -195,7 +195,7 @@ async fn program_gets_limited_variables_and_deadline() {
         let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         pairs.iter().map(pair).collect()
     };
-    let few = [("HOME", "/home/x"), ("PATH", super::run::PATH)];
+    let few = [("HOME", "/home/x"), ("PATH", crate::common::program::PATH)];
     assert_eq!(commands[0].environment, environment(&few));
     assert_eq!(
         commands[1].environment,

@@ -54,7 +54,7 @@ fn signature_matches_vendor_client() {
 #[tokio::test]
 async fn every_listed_zone_is_read() {
     let list = r#"{"instances":[{"id":"i","state":"running","labels":{"role":"server"},"public-ip":"203.0.113.N"}]}"#;
-    let network = crate::common::machine::tests::Network::default()
+    let network = crate::common::machine::testing::Network::default()
         .with(
             "GET https://api-a.exoscale.com/v2/instance",
             200,

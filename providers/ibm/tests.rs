@@ -37,7 +37,7 @@ async fn private_hosts_are_used_and_network_selects_the_second_interface() {
     let list = r#"{"instances":[{"id":"i-1","crn":"c","name":"a","status":"running",
         "primary_network_interface":{"primary_ip":{"address":"10.0.0.1"}},
         "network_interfaces":[{"primary_ip":{"address":"10.0.0.1"}},{"primary_ip":{"address":"10.9.0.1"}}]}]}"#;
-    let network = crate::common::machine::tests::Network::default()
+    let network = crate::common::machine::testing::Network::default()
         .with("POST https://private.iam.cloud.ibm.com/identity/token", 200, r#"{"access_token":"t"}"#)
         .with("GET https://eu-de.private.iaas.cloud.ibm.com/v1/instances?version=2025-08-26&generation=2&limit=100", 200, list)
         .with("POST https://api.private.global-search-tagging.cloud.ibm.com/v3/resources/search?limit=1000", 200, r#"{"items":[{"crn":"c","tags":["a"]}]}"#);

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use super::sign;
-use crate::common::machine::tests::Network;
+use crate::common::machine::testing::Network;
 use crate::tests::mock::{
     Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate,
 };

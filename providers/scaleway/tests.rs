@@ -1,6 +1,6 @@
 //! Recorded replies in the format of the vendor's client.
 
-use crate::common::machine::tests::Network;
+use crate::common::machine::testing::Network;
 use crate::tests::mock::{
     Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate, gaps, parts,
 };

@@ -4,11 +4,12 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{End, Scripted, parse};
+use crate::common::options::route;
 use crate::common::resolve::run;
 use crate::tests::mock::{Exchange, MockServer, contact_list};
 use crate::{
-    Answer, BoxFuture, Dns, Environment, FakeDns, Fate, Io, Kind, Limits, Lookup, Notes, Question,
-    Record, RecordData, RecordKind, ResolveError, lookup,
+    Answer, BoxFuture, Dns, Environment, FakeDns, FakeFiles, Fate, Io, Kind, Limits, Lookup, Notes,
+    Query, Question, Record, RecordData, RecordKind, ResolveError, lookup,
 };
 
 fn closed() -> Io {
@@ -239,4 +240,23 @@ async fn nothing_is_requested_or_used_past_the_limit_in_bytes() {
         "{error}"
     );
     mock.finish();
+}
+
+#[tokio::test]
+async fn ca_precedence_is_vendor_file_vendor_directory_system_file() {
+    let files = ["/ca/..data", "/ca/a", "/ca/b", "/system"].into_iter();
+    let files = files.fold(FakeFiles::default(), |files, path| files.with(path, path));
+    for (keys, variable, wanted) in [
+        ("consul", "CONSUL_CAPATH", "/ca/a\n/ca/b\n"),
+        ("nomad", "NOMAD_CAPATH", "/ca/a\n/ca/b\n"),
+        ("nomad ca_file=/ca/b", "NOMAD_CAPATH", "/ca/b"),
+        ("nomad", "CONSUL_CAPATH", "/system"),
+    ] {
+        let variables = Environment::fixed([(variable, "/ca"), ("SSL_CERT_FILE", "/system")]);
+        let io = &Io::new(variables, FakeDns::default()).with_files(files.clone());
+        let query = &Query::parse(&format!("provider={keys} service=a")).unwrap();
+        let limits = &Limits::default();
+        let found = route(Lookup { query, io, limits }).await.unwrap().roots_pem;
+        assert_eq!(found.as_deref(), Some(wanted.as_bytes()), "{keys}");
+    }
 }

@@ -5,6 +5,7 @@ mod machines;
 pub(crate) mod mock;
 mod pages;
 mod queries;
+mod rest;
 
 use crate::{
     About, Address, BoxFuture, Instance, Key, Keys, Kind, Lookup, Provider, Query, QueryError,

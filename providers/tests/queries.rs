@@ -313,3 +313,19 @@ proptest! {
         let _shown = crate::redact(&text);
     }
 }
+
+#[test]
+fn second_tag_is_refused_with_the_key_that_narrows_a_query() {
+    let error = crate::read_pairs("provider=aws tag_key=a tag_value=b tag_key=c").unwrap_err();
+    assert!(error.to_string().contains("`network=`"), "{error}");
+}
+
+#[test]
+fn invalid_host_is_refused() {
+    for provider in ["proxmox", "vsphere category_name=a"] {
+        for host in ["pve:port", "root@pve", "ftp://pve"] {
+            let text = format!("provider={provider} tag_name=a host={host}");
+            assert!(Query::parse(&text).is_err(), "{text}");
+        }
+    }
+}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::machine::tests::Network;
+use crate::common::machine::testing::Network;
 use crate::tests::mock::{
     Exchange, MockServer, Treated, assert_states, contact_list, dropped, fate, parts,
 };

@@ -78,8 +78,10 @@ const PROVIDER_MODULES: Levels = &[
     ("rest", 7),
     ("cloud", 5),
     ("machine", 8),
+    ("program", 8),
     ("resolve", 9),
     ("registry", 10),
+    ("plugins", 11),
     ("instance", 12),
     ("own_cloud", 12),
     ("storage", 12),
@@ -93,7 +95,8 @@ const PROVIDER_MODULES: Levels = &[
     ("machines", 13),
     ("queries", 13),
     ("mod", 13),
-    ("internal", 14),
+    ("functions", 14),
+    ("internal", 15),
 ];
 
 /// The level of one provider; above the runner of lookups, through which a provider is tested.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{META, ask, machine};
-use crate::common::machine::tests::Network;
+use crate::common::machine::testing::Network;
 use crate::tests::mock::contact_list;
 use crate::{FakeFiles, Query, resolve};
 

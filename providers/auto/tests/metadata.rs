@@ -2,7 +2,7 @@
 //! to that provider. All requests go to an in-memory network.
 
 use super::{META, TAG};
-use crate::common::machine::tests::Network;
+use crate::common::machine::testing::Network;
 use crate::{FakeFiles, Query, resolve};
 
 /// The machine's id that a lookup learns, if any.

@@ -7,7 +7,7 @@ use super::identity::{Group, ThisMachine};
 use super::plan::google_group;
 use super::pod::service;
 use crate::common::machine::Cloud;
-use crate::common::machine::tests::Network;
+use crate::common::machine::testing::Network;
 use crate::common::provider::Lookup;
 use crate::tests::mock::contact_list;
 use crate::{

@@ -214,7 +214,7 @@ fn listed(what: &str, names: &[&str]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::Network;
+    use super::super::testing::Network;
     use super::*;
     use crate::{Answer, FakeFiles, Key, Limits, read_pairs};
 

@@ -11,8 +11,9 @@ mod facts;
 pub(crate) mod group;
 mod metadata;
 mod signs;
+pub mod testing;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 pub(crate) use account::{Account, KeyPair};
 pub(crate) use cloud::Cloud;

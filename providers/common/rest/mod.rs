@@ -24,8 +24,6 @@ mod details;
 mod lenient;
 mod pages;
 mod remedy;
-#[cfg(test)]
-mod tests;
 
 pub(crate) use attempt::doubled;
 pub use call::Call;

@@ -74,7 +74,7 @@ async fn tls_settings_come_from_variables() {
 
 #[tokio::test]
 async fn socket_in_the_environment_is_used() {
-    let network = crate::common::machine::tests::Network::default();
+    let network = crate::common::machine::testing::Network::default();
     let variables = [("CONSUL_HTTP_ADDR", "unix:///agent.sock")];
     let error = network
         .resolve("provider=consul service=a", &variables)

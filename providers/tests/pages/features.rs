@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::conformance::tests::builtin::recorded_instances;
+use crate::conformance::tests::builtin::recorded_instances;
 use crate::{PROVIDERS, Provider};
 
 const BEGIN: &str = "<!-- features: made from the providers' answers -->\n";

@@ -150,9 +150,3 @@ proptest! {
         prop_assert_eq!(read, Ok(vec![("a".to_owned(), value)]));
     }
 }
-
-#[test]
-fn second_tag_is_refused_with_the_key_that_narrows_a_query() {
-    let error = crate::read_pairs("provider=aws tag_key=a tag_value=b tag_key=c").unwrap_err();
-    assert!(error.to_string().contains("`network=`"), "{error}");
-}

@@ -14,7 +14,7 @@ use super::description::{Description, PROTOCOL, leak, message};
 use super::machines::{NOTICES, PLACE, STATES};
 use super::secrets::{BYTES_MIN, Scrubber};
 use crate::common::list::{self, Entry, or_empty};
-use crate::exec::run::{self, with_exit_status, with_last_line};
+use crate::common::program::{self, with_exit_status, with_last_line};
 use crate::{
     ADDRESS_KEYS, About, BoxFuture, ExecError, Instance, Io, Keys, Kind, Limits, Lookup, Machines,
     Output, Pace, Phase, Provider, ResolveError, Secret, Seen, is_secret,
@@ -152,7 +152,7 @@ impl Plugin {
         let (name, program) = (leak(name), program.to_string_lossy().into_owned());
         let error = |kind| ResolveError::new(kind, name, DESCRIBE).with("program", &program);
         let (io, argv) = (Io::real(), vec![program.clone(), "describe".to_owned()]);
-        let command = run::command(&io, &DESCRIBE_LIMITS, argv, std::iter::empty());
+        let command = program::command(&io, &DESCRIBE_LIMITS, argv, std::iter::empty());
         let mut stderr = Vec::new();
         let running = io.exec().run(command, None, &mut stderr);
         let ask = move || {
@@ -177,7 +177,7 @@ impl Plugin {
                     "make `describe` answer at once, without the network",
                 )
                 .with_source(cause),
-            _ => error(run::kind(&cause)).with_source(cause),
+            _ => error(program::kind(&cause)).with_source(cause),
         })?;
         if output.code != Some(0) {
             let mut error = error(Kind::Unavailable);
@@ -265,13 +265,13 @@ impl Plugin {
         request: &str,
     ) -> Result<Output, ResolveError> {
         let argv = vec![self.program.clone(), call.to_owned()];
-        let mut command = run::command(lookup.io, lookup.limits, argv, std::iter::empty());
+        let mut command = program::command(lookup.io, lookup.limits, argv, std::iter::empty());
         command.environment.extend(input.variables.clone());
         let request = Some(format!("{request}\n").into());
         let mut stderr = Vec::new();
         let output = lookup.io.exec().run(command, request, &mut stderr).await;
         output.map_err(|cause| {
-            let error = self.error(run::kind(&cause)).with_source(cause);
+            let error = self.error(program::kind(&cause)).with_source(cause);
             if error.kind() == Kind::Timeout {
                 with_last_line(error, &input.scrub_stderr(&stderr))
             } else {

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::{Pages, Rest, escape};
 use crate::tests::mock::{BadResponse, Exchange, MockServer};
-use crate::{FakeFiles, Kind, Lookup, Query, ResolveError, Retry, Secret};
+use crate::{FakeFiles, Kind, Lookup, Pages, Query, ResolveError, Rest, Retry, Secret, escape};
 
 #[derive(Debug, Deserialize)]
 struct Page {
