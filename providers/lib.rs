@@ -13,9 +13,10 @@
 //! # }
 //! ```
 //!
-//! This file has the list of providers and the functions of the crate. The crate knows nothing of
-//! any agent. Every folder is one provider, except `common` (the code that they share), `tests`,
-//! `examples` and `benches`.
+//! This file has the list of providers. The crate knows nothing of any agent. Every folder is one
+//! provider, except `common`, `conformance`, `tests`, `examples` and `benches`. `common` is the
+//! package `quorate-discovery`: the code that the providers share, whose documented part this crate
+//! re-exports. Depend on this crate, because that one promises nothing.
 //!
 //! # How to add a provider
 //!
@@ -72,10 +73,8 @@
     clippy::return_self_not_must_use
 )]
 
-mod common;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
-pub mod internal;
 #[cfg(test)]
 mod tests;
 
@@ -112,7 +111,6 @@ mod vsphere;
 mod vultr;
 
 use common::definition::Definition;
-use common::functions::{find, tables};
 #[cfg(any(feature = "aws", feature = "azure"))]
 use common::rest::code;
 #[cfg_attr(
@@ -122,27 +120,19 @@ use common::rest::code;
         reason = "providers import all from the root"
     )
 )]
-use internal::*;
+use common::*;
+// The crate in the folder `common`.
+use quorate_discovery as common;
 
-pub use common::watch;
-
-pub use common::answer::{
-    Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen, Starting,
+#[doc(inline)]
+pub use quorate_discovery::{
+    ADDRESS_KEYS, About, Address, AddressKind, Answer, BoxFuture, Call, Contact, Cost, Environment,
+    Fate, Gap, GrammarError, HTTP_KEYS, Host, Instance, Io, Judge, Key, Keys, Kind, LOGIN_KEYS,
+    Limits, Lookup, MachineAnswer, MachineId, MachineState, Machines, Notes, Notice, OwnCloud,
+    Pace, Pages, Picture, Place, Provider, Query, QueryError, RealHttp, Registry, Reply,
+    ResolveError, Rest, Retry, Secret, Seen, Starting, SystemDns, escape, folders, pace, picture,
+    resolve, watch,
 };
-pub use common::cloud::{MachineAnswer, MachineId, MachineState, Machines, Notice, Place};
-pub use common::error::{Kind, ResolveError, Retry};
-pub use common::functions::{folders, pace, picture, resolve};
-pub use common::grammar::{GrammarError, Picture};
-pub use common::io::{BoxFuture, Environment, Io, RealHttp, Reply, SystemDns};
-pub use common::keys::{Key, Keys};
-pub use common::options::{HTTP_KEYS, LOGIN_KEYS};
-pub use common::own_cloud::OwnCloud;
-pub use common::policy::ADDRESS_KEYS;
-pub use common::provider::{About, Cost, Limits, Lookup, Pace, Provider};
-pub use common::query::{Query, QueryError};
-pub use common::registry::Registry;
-pub use common::rest::{Call, Judge, Pages, Rest, escape};
-pub use common::secret::Secret;
 
 /// The providers of this build, sorted by name.
 pub const PROVIDERS: &[&dyn Provider] = &[
@@ -179,6 +169,7 @@ pub const PROVIDERS: &[&dyn Provider] = &[
     &vultr::PROVIDER,
 ];
 
+/// What `quorate-discovery` needs from this crate, on which it cannot depend.
 const BUILT_IN: BuiltIn = BuiltIn {
     providers: PROVIDERS,
     aws: cfg_select! {

@@ -18,6 +18,10 @@
 
 pub mod cli;
 
+// Links the built-in providers, which register themselves with `quorate-discovery`. No crate below this
+// one depends on them, so those crates need not wait for the clouds' SDKs (ADR 86).
+use quorate_providers as _;
+
 /// Starts an agent inside a program. This example takes all settings from a file:
 ///
 /// ```no_run

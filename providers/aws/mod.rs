@@ -28,7 +28,7 @@ mod ecs;
 mod failure;
 mod instances;
 mod keys;
-pub(crate) mod machines;
+mod machines;
 pub(crate) mod own;
 mod regions;
 mod role;

@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::instance::{instance_metadata, own_query};
-use crate::common::provider::OwnedLookup;
+use crate::provider::OwnedLookup;
 use crate::{Io, Kind, ResolveError, Rest, Secret};
 
 const OPERATION: &str = "load credentials";

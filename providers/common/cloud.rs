@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 
-use crate::common::provider::Lookup;
+use crate::provider::Lookup;
 use crate::{BoxFuture, Kind, ResolveError};
 
 /// How many machines one call of [`Machines::states`] takes if each needs a request of its own.
@@ -142,7 +142,8 @@ pub type MachineAnswer = Result<MachineState, ResolveError>;
 
 impl MachineState {
     /// The state of `machine`, given the id of the one that has its name now, if any has.
-    pub(crate) fn by_name(machine: &MachineId, found: Option<&str>) -> Self {
+    #[doc(hidden)]
+    pub fn by_name(machine: &MachineId, found: Option<&str>) -> Self {
         if found.is_some_and(|id| id.eq_ignore_ascii_case(&machine.id)) {
             return Self::Exists;
         }
@@ -154,7 +155,8 @@ impl MachineState {
 
 /// Runs one request for each machine. Fails as a whole once the API throttles or is down, so that
 /// the remaining requests are not sent.
-pub(crate) async fn one_by_one<F>(requests: Vec<F>) -> Result<Vec<MachineAnswer>, ResolveError>
+#[doc(hidden)]
+pub async fn one_by_one<F>(requests: Vec<F>) -> Result<Vec<MachineAnswer>, ResolveError>
 where
     F: Future<Output = MachineAnswer>,
 {
@@ -171,7 +173,8 @@ where
 }
 
 /// Splits a machine's scope at its slashes. Refuses a part that could lead a request elsewhere.
-pub(crate) fn parts_of<'m>(
+#[doc(hidden)]
+pub fn parts_of<'m>(
     lookup: Lookup<'_>,
     machine: &'m MachineId,
     is_valid: impl Fn(&[&str]) -> bool,

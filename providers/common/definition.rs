@@ -14,22 +14,22 @@ type Read = for<'a> fn(Lookup<'a>, &'a mut Seen) -> BoxFuture<'a, Result<(), Res
 
 /// Each field is the method of [`Provider`] with the same name.
 #[derive(Debug)]
-pub(crate) struct Definition {
-    pub(crate) name: &'static str,
-    pub(crate) about: &'static About,
-    pub(crate) keys: Keys,
-    pub(crate) check: Check,
-    pub(crate) order: fn(&Query) -> &'static [AddressKind],
-    pub(crate) folders: fn(&Query) -> Vec<PathBuf>,
-    pub(crate) cost: Cost,
-    pub(crate) pace: fn(&Query) -> Pace,
-    pub(crate) machines: MakeMachines,
-    pub(crate) read: Read,
+pub struct Definition {
+    pub name: &'static str,
+    pub about: &'static About,
+    pub keys: Keys,
+    pub check: Check,
+    pub order: fn(&Query) -> &'static [AddressKind],
+    pub folders: fn(&Query) -> Vec<PathBuf>,
+    pub cost: Cost,
+    pub pace: fn(&Query) -> Pace,
+    pub machines: MakeMachines,
+    pub read: Read,
 }
 
 impl Definition {
     /// A provider without keys, and with the defaults of [`Provider`].
-    pub(crate) const fn new(name: &'static str, about: &'static About, read: Read) -> Self {
+    pub const fn new(name: &'static str, about: &'static About, read: Read) -> Self {
         Self {
             name,
             about,

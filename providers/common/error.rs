@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::grammar::is_plain;
+use crate::grammar::is_plain;
 
 /// Maximum number of characters copied from an API's message into an error: about three lines.
 const DETAIL_CHARS_MAX: usize = 300;
@@ -107,7 +107,8 @@ impl ResolveError {
     }
 
     /// An error for a query that was parsed without error, but cannot be carried out.
-    pub(crate) fn query(provider: &'static str, why: impl Error + Send + Sync + 'static) -> Self {
+    #[doc(hidden)]
+    pub fn query(provider: &'static str, why: impl Error + Send + Sync + 'static) -> Self {
         Self::new(Kind::Query, provider, "check the query").with_source(why)
     }
 
@@ -137,7 +138,9 @@ impl ResolveError {
     }
 
     /// Sets the remedy, unless code that is nearer to the cause has set one.
-    pub(crate) fn with_remedy(mut self, remedy: &str) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_remedy(mut self, remedy: &str) -> Self {
         let clean = remedy.chars().filter(|letter| is_plain(*letter));
         self.remedy
             .get_or_insert_with(|| Arc::new(clean.take(REMEDY_CHARS_MAX).collect()));
@@ -172,7 +175,8 @@ impl ResolveError {
     }
 
     /// Returns the first detail with this name.
-    pub(crate) fn detail(&self, name: &str) -> Option<&str> {
+    #[doc(hidden)]
+    pub fn detail(&self, name: &str) -> Option<&str> {
         let (_, detail) = self.context.iter().find(|(known, _)| *known == name)?;
         Some(detail)
     }
@@ -184,13 +188,16 @@ impl ResolveError {
     }
 
     /// Whether the API responded with status 404, as it does for something that was just deleted.
-    pub(crate) fn is_not_found(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_not_found(&self) -> bool {
         self.detail(STATUS) == Some("404")
     }
 
     /// If the API rejected the credentials, delays the next attempt by `pause`. Some vendors lock
     /// out clients that repeat a failed login too soon. A `pause` of zero changes nothing.
-    pub(crate) fn with_login_pause(self, pause: Duration) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_login_pause(self, pause: Duration) -> Self {
         if self.is_refused_login() && !pause.is_zero() {
             return self.with_pause(pause);
         }

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use crate::common::{aws_identity, grammar, names, plugins, redaction, registry};
 use crate::{
     AddressPolicy, Answer, AwsCredentials, AwsSdk, AwsSource, BuiltIn, Cost, Environment,
     GrammarError, Io, Keys, Limits, Lookup, Pace, Pairs, Picture, Provider, Query, QueryError,
     ResolveError, built_in_providers,
 };
+use crate::{aws_identity, grammar, names, plugins, redaction, registry};
 
 /// The providers of this build, followed by the [plug-ins](plugins) that this process has loaded.
 pub fn providers() -> Vec<&'static dyn Provider> {
@@ -69,7 +69,7 @@ pub fn redact_value(provider: &str, key: &str, value: &str) -> String {
 /// Resolves a query within `limits`.
 ///
 /// # Errors
-/// Those of [`resolve`](crate::resolve).
+/// Those of [`resolve`](crate::resolve()).
 pub async fn resolve_within(
     query: &Query,
     io: &Io,
@@ -136,14 +136,17 @@ impl Query {
         Self::parse_among(text, &providers())
     }
 
-    pub(crate) fn parse_among(text: &str, providers: &[&dyn Provider]) -> Result<Self, QueryError> {
+    #[doc(hidden)]
+    pub fn parse_among(text: &str, providers: &[&dyn Provider]) -> Result<Self, QueryError> {
         let tables = tables(providers);
         let pairs = redaction::read(text, &tables).map_err(QueryError::Grammar)?;
         Self::checked(pairs, &tables, providers)
             .map_err(|error| redaction::masked_error(text, error, &tables))
     }
 
-    fn checked(
+    /// Builds a query from pairs, and validates it as [`Self::parse`] does.
+    #[doc(hidden)]
+    pub fn checked(
         pairs: Pairs,
         tables: &[(&'static str, Keys)],
         providers: &[&dyn Provider],
@@ -189,13 +192,16 @@ pub async fn resolve(query: &Query, io: &Io) -> Result<Answer, ResolveError> {
     resolve_within(query, io, &Limits::default()).await
 }
 
-pub(crate) fn tables(providers: &[&dyn Provider]) -> Vec<(&'static str, Keys)> {
+/// The name and the keys of each provider.
+#[doc(hidden)]
+pub fn tables(providers: &[&dyn Provider]) -> Vec<(&'static str, Keys)> {
     let table = |provider: &&dyn Provider| (provider.name(), provider.keys());
     providers.iter().map(table).collect()
 }
 
 /// The provider with this name.
-pub(crate) fn find<'a>(name: &str, providers: &[&'a dyn Provider]) -> Option<&'a dyn Provider> {
+#[doc(hidden)]
+pub fn find<'a>(name: &str, providers: &[&'a dyn Provider]) -> Option<&'a dyn Provider> {
     let mut known = providers.iter().copied();
     known.find(|provider| provider.name() == name)
 }

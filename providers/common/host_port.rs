@@ -11,7 +11,7 @@ const NAME_CHARS_MAX: usize = 253;
 
 /// Parses a host with an optional port. An error is a sentence fragment ("has ..."). The caller
 /// prefixes it with a subject, such as the option's name.
-pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
+pub fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
     let invalid = || format!("has `{text}`, which is not an address or name with an optional port");
     if let Ok(ip) = text.parse() {
         return Ok((Host::Ip(ip), None));
@@ -44,7 +44,7 @@ pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
 }
 
 /// Whether this can be a host name. Underscores are allowed, since container networks use them.
-pub(crate) fn is_name(name: &str) -> bool {
+pub fn is_name(name: &str) -> bool {
     let is_label = |label: &str| {
         let is_allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'-' || c == b'_';
         (1..=63).contains(&label.len()) && label.bytes().all(is_allowed)

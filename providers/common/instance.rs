@@ -1,7 +1,7 @@
 //! Lets a program ask which cloud it is in, and read the metadata service there.
 
-use crate::common::machine::{self, Cloud, Facts, recognise};
-use crate::common::provider::OwnedLookup;
+use crate::machine::{self, Cloud, Facts, recognise};
+use crate::provider::OwnedLookup;
 use crate::{Io, Kind, Query, ResolveError, Rest, Secret};
 
 /// Detects the cloud as `provider=auto` does, from local information only. Returns the word that

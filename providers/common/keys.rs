@@ -6,7 +6,8 @@
 
 use std::ops::RangeInclusive;
 
-pub(crate) use strsim::levenshtein as distance;
+#[doc(hidden)]
+pub use strsim::levenshtein as distance;
 
 /// All keys that a provider accepts. One inner list has the provider's own keys. The others, such
 /// as `HTTP_KEYS`, are shared between providers.
@@ -95,7 +96,8 @@ impl Key {
     }
 
     /// The key that names a file with the token.
-    pub(crate) const fn token_file(name: &'static str) -> Self {
+    #[doc(hidden)]
+    pub const fn token_file(name: &'static str) -> Self {
         Self::optional(name, "file with the token; read again for each lookup")
     }
 
@@ -121,7 +123,8 @@ impl Key {
     }
 
     /// The environment variables of this key, in the order in which they are read.
-    pub(crate) fn variables(&self) -> impl Iterator<Item = &'static str> + use<> {
+    #[doc(hidden)]
+    pub fn variables(&self) -> impl Iterator<Item = &'static str> + use<> {
         let first = self.variable;
         let others = OTHER_NAMES.iter().filter(move |[of, _]| Some(*of) == first);
         first.into_iter().chain(others.map(|[_, other]| *other))
@@ -151,7 +154,8 @@ pub(crate) fn check_list(list: &str, known: &[&str], all: Option<&str>) -> Resul
 }
 
 /// Accepts a whole number within `range`.
-pub(crate) fn check_number(text: &str, range: RangeInclusive<u32>) -> Result<(), String> {
+#[doc(hidden)]
+pub fn check_number(text: &str, range: RangeInclusive<u32>) -> Result<(), String> {
     let is_within = text
         .parse::<u32>()
         .is_ok_and(|number| range.contains(&number));
@@ -160,12 +164,14 @@ pub(crate) fn check_number(text: &str, range: RangeInclusive<u32>) -> Result<(),
 }
 
 /// The values that Go's `strconv.ParseBool`, and therefore go-discover, accepts as booleans.
-pub(crate) const BOOLEANS: &[&str] = &[
+#[doc(hidden)]
+pub const BOOLEANS: &[&str] = &[
     "true", "false", "1", "0", "t", "f", "T", "F", "TRUE", "FALSE", "True", "False",
 ];
 
 /// Parses one of the `BOOLEANS`.
-pub(crate) fn go_bool(text: &str) -> Option<bool> {
+#[doc(hidden)]
+pub fn go_bool(text: &str) -> Option<bool> {
     let is_true = text.starts_with(['t', 'T', '1']);
     BOOLEANS.contains(&text).then_some(is_true)
 }

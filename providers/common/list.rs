@@ -12,13 +12,13 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use crate::common::host_port;
+use crate::host_port;
 use crate::{Address, Instance};
 
 /// One entry of an address list: a plain string, a Prometheus target group, or an object.
 #[derive(Debug, Deserialize)]
 #[serde(untagged, remote = "Self")]
-pub(crate) enum Entry {
+pub enum Entry {
     /// A target group of Prometheus: several targets that share labels.
     Group {
         /// Hosts with optional ports.
@@ -76,7 +76,7 @@ fn flaw(entry: &Value) -> String {
 }
 
 /// Deserializes `null` as an empty list or map. Go programs write `null` for a nil slice or map.
-pub(crate) fn or_empty<'de, D, T>(value: D) -> Result<T, D::Error>
+pub fn or_empty<'de, D, T>(value: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
     T: Default + Deserialize<'de>,
@@ -87,7 +87,7 @@ where
 /// The value of a label. It need not be a string.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(untagged)]
-pub(crate) enum Scalar {
+pub enum Scalar {
     /// A string.
     Text(String),
     /// A whole number.
@@ -111,7 +111,7 @@ impl Scalar {
 
 /// Converts the entries of an address list to instances. `call` names the operation that fetched
 /// the list, and is recorded in each instance.
-pub(crate) fn instances(list: Vec<Entry>, call: &'static str) -> Result<Vec<Instance>, String> {
+pub fn instances(list: Vec<Entry>, call: &'static str) -> Result<Vec<Instance>, String> {
     let mut found = Vec::with_capacity(list.len());
     for entry in list {
         match entry {
@@ -156,7 +156,7 @@ fn texts(labels: BTreeMap<String, Scalar>) -> BTreeMap<String, String> {
 }
 
 /// Parses `host` or `host:port` into an instance with that one address.
-pub(crate) fn instance(text: &str, call: &'static str) -> Result<Instance, String> {
+pub fn instance(text: &str, call: &'static str) -> Result<Instance, String> {
     let (host, port) = host_port::parse(text)?;
     let mut instance = Instance::from_call(call).with_address(Address::from_host(host));
     instance.port = port;

@@ -6,40 +6,40 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::common::host_port;
-use crate::common::io::{DnsError, Known, Question, Record, RecordKind};
-use crate::common::keys::{Key, check_number};
-use crate::common::provider::{Limits, Lookup};
+use crate::host_port;
+use crate::io::{DnsError, Known, Question, Record, RecordKind};
+use crate::keys::{Key, check_number};
+use crate::provider::{Limits, Lookup};
 use crate::{Answer, Contact, Gap, Host, Io, Kind, ResolveError};
 
 /// How many names are looked up at the same time. The limit protects the name servers of small
 /// networks.
-pub(crate) const CONCURRENT_LOOKUPS: usize = 16;
+pub const CONCURRENT_LOOKUPS: usize = 16;
 
 /// IPv4 and IPv6.
 const BOTH: [RecordKind; 2] = [RecordKind::A, RecordKind::Aaaa];
 
 /// The option `resolver=`: the name server to query instead of the system's.
-pub(crate) const RESOLVER: Key = Key::optional(
+pub const RESOLVER: Key = Key::optional(
     "resolver",
     "name server to ask, `ip` or `ip:port`; default: the system's",
 )
 .checked(check_resolver);
 
 /// The option `type=`: whether to look up IPv4 addresses, IPv6 addresses or both.
-pub(crate) const TYPE: Key =
+pub const TYPE: Key =
     Key::optional("type", "`A`, `AAAA` or `A+AAAA` (default)").choices(&["A", "AAAA", "A+AAAA"]);
 
 /// The option `min_records=`. A lookup is incomplete if it finds fewer DNS records than this
 /// minimum.
-pub(crate) const MIN_RECORDS: Key = Key::optional(
+pub const MIN_RECORDS: Key = Key::optional(
     "min_records",
     "the result is incomplete with fewer records than this; 0 accepts an empty result",
 )
 .checked(|text| check_number(text, 0..=65_535));
 
 /// Looks up the DNS records of one type. If `resolver=` is set, asks that name server.
-pub(crate) async fn ask(
+pub async fn ask(
     lookup: Lookup<'_>,
     name: &str,
     kind: RecordKind,
@@ -51,7 +51,7 @@ pub(crate) async fn ask(
 }
 
 /// Resolves a host name to its IPv4 and IPv6 addresses. `type=A` or `type=AAAA` selects one family.
-pub(crate) async fn addresses(lookup: Lookup<'_>, name: &str) -> Known {
+pub async fn addresses(lookup: Lookup<'_>, name: &str) -> Known {
     let kinds: &[RecordKind] = match lookup.query.value(TYPE.name) {
         Some("A") => &[RecordKind::A],
         Some("AAAA") => &[RecordKind::Aaaa],
@@ -108,12 +108,12 @@ fn unresolved(host: &str, kind: Kind) -> ResolveError {
 }
 
 /// The smallest TTL of the records.
-pub(crate) fn shortest(records: &[Record]) -> Option<Duration> {
+pub fn shortest(records: &[Record]) -> Option<Duration> {
     records.iter().map(|record| record.ttl).min()
 }
 
 /// The error for a failed DNS query.
-pub(crate) fn failed(lookup: Lookup<'_>, name: &str, error: DnsError) -> ResolveError {
+pub fn failed(lookup: Lookup<'_>, name: &str, error: DnsError) -> ResolveError {
     let (kind, cause) = match error {
         DnsError::NoName { .. } => (Kind::Absent, "there is no such name"),
         DnsError::NoAddress { .. } => (Kind::Absent, "the name has no such record"),
@@ -130,12 +130,12 @@ pub(crate) fn failed(lookup: Lookup<'_>, name: &str, error: DnsError) -> Resolve
 }
 
 /// The value of `min_records`, if the query has it.
-pub(crate) fn min_records(lookup: Lookup<'_>) -> Option<usize> {
+pub fn min_records(lookup: Lookup<'_>) -> Option<usize> {
     lookup.query.value(MIN_RECORDS.name)?.parse().ok()
 }
 
 /// Returns an error if the lookup found fewer DNS records than `min_records=` requires.
-pub(crate) fn too_few(lookup: Lookup<'_>, found: usize) -> Option<ResolveError> {
+pub fn too_few(lookup: Lookup<'_>, found: usize) -> Option<ResolveError> {
     let wanted = min_records(lookup).filter(|wanted| found < *wanted)?;
     let error = lookup.error(Kind::Answer, "look up");
     let counts = format!("{found} records, but `min_records` requires {wanted}");
@@ -143,7 +143,7 @@ pub(crate) fn too_few(lookup: Lookup<'_>, found: usize) -> Option<ResolveError> 
 }
 
 /// Checks a comma-separated list of host names.
-pub(crate) fn check_names(list: &str) -> Result<(), String> {
+pub fn check_names(list: &str) -> Result<(), String> {
     let is_good = |name: &str| host_port::is_name(name.strip_suffix('.').unwrap_or(name));
     match list.split(',').map(str::trim).find(|name| !is_good(name)) {
         Some(wrong) => Err(format!("has `{wrong}`, which is not a host name")),

@@ -8,19 +8,21 @@ use std::path::Path;
 
 use reqwest::Url;
 
-use crate::common::io::{Identity, Route};
-use crate::common::keys::Key;
-use crate::common::provider::Lookup;
+use crate::io::{Identity, Route};
+use crate::keys::Key;
+use crate::provider::Lookup;
 use crate::{Kind, ResolveError};
 
 /// Hosts that are reached without the proxy.
-pub(crate) const NO_PROXY: Key = Key::optional(
+#[doc(hidden)]
+pub const NO_PROXY: Key = Key::optional(
     "no_proxy",
     "hosts, domains and ranges without proxy, separated by commas; default: `NO_PROXY`",
 );
 
 /// The proxy.
-pub(crate) const PROXY: Key = Key::secret(
+#[doc(hidden)]
+pub const PROXY: Key = Key::secret(
     "proxy",
     "URL of a proxy, optionally with user and password; default: `HTTPS_PROXY`, `HTTP_PROXY`",
 )
@@ -31,24 +33,24 @@ pub(crate) const PROXY: Key = Key::secret(
 pub const HTTP_KEYS: &[Key] = &http_keys([None; 3], ENDPOINT);
 
 /// The URL of the API.
-pub(crate) const ENDPOINT: Key = Key::optional(
+#[doc(hidden)]
+pub const ENDPOINT: Key = Key::optional(
     "endpoint",
     "URL of the API: scheme and host, optionally a port and a path prefix",
 )
 .checked(check_url);
 
 /// Selects the vendor's hosts for machines without internet access.
-pub(crate) const ENDPOINT_TYPE: Key = Key::optional(
+#[doc(hidden)]
+pub const ENDPOINT_TYPE: Key = Key::optional(
     "endpoint_type",
     "`private` uses the API hosts that Alibaba, IBM and Tencent offer to machines without internet access; default: `public`",
 )
 .choices(&["public", "private"]);
 
 /// [`HTTP_KEYS`] with the vendor's variables for the CA, the client certificate and its key.
-pub(crate) const fn http_keys(
-    [ca, cert, key]: [Option<&'static str>; 3],
-    endpoint: Key,
-) -> [Key; 6] {
+#[doc(hidden)]
+pub const fn http_keys([ca, cert, key]: [Option<&'static str>; 3], endpoint: Key) -> [Key; 6] {
     const fn file(name: &'static str, variable: Option<&'static str>, doc: &'static str) -> Key {
         Key {
             variable,
@@ -87,7 +89,8 @@ pub const LOGIN_KEYS: &[Key] = &[
 const PEM_BYTES_MAX: usize = 4 << 20;
 
 /// Checks that `text` is a base URL: nothing but scheme, host, port and path.
-pub(crate) fn check_url(text: &str) -> Result<(), String> {
+#[doc(hidden)]
+pub fn check_url(text: &str) -> Result<(), String> {
     let plain = |url: Url| {
         let is_web = matches!(url.scheme(), "https" | "http");
         let has_user = !url.username().is_empty() || url.password().is_some();
@@ -107,7 +110,8 @@ fn check_proxy(text: &str) -> Result<(), String> {
 }
 
 /// The URL of the API: the key `endpoint`, its variable, or the vendor's default.
-pub(crate) fn endpoint(lookup: Lookup<'_>, default: &str) -> String {
+#[doc(hidden)]
+pub fn endpoint(lookup: Lookup<'_>, default: &str) -> String {
     match lookup.value("endpoint") {
         // Some vendors' variables hold only a host.
         Some(host) if !host.contains("://") => format!("https://{host}"),
@@ -116,19 +120,22 @@ pub(crate) fn endpoint(lookup: Lookup<'_>, default: &str) -> String {
 }
 
 /// Whether the query selects the vendor's private hosts.
-pub(crate) fn is_private(lookup: Lookup<'_>) -> bool {
+#[doc(hidden)]
+pub fn is_private(lookup: Lookup<'_>) -> bool {
     lookup.query.value(ENDPOINT_TYPE.name) == Some("private")
 }
 
 /// The path in an address such as `unix:///run/api.sock`.
-pub(crate) fn socket_path(address: &str) -> Option<&Path> {
+#[doc(hidden)]
+pub fn socket_path(address: &str) -> Option<&Path> {
     let path = address.strip_prefix("unix://")?;
     (!path.is_empty()).then(|| Path::new(path))
 }
 
 /// Converts the value of a `host` key to a URL. The value is a name or an IP address with an
 /// optional port, or already a URL. `port` is the default for a value that is no URL.
-pub(crate) fn host_url(host: &str, port: u16) -> String {
+#[doc(hidden)]
+pub fn host_url(host: &str, port: u16) -> String {
     let (authority, path) = host.split_at(host.find('/').unwrap_or(host.len()));
     if host.contains("://") {
         // The configuration of other tools includes the path of the API.
@@ -144,7 +151,8 @@ pub(crate) fn host_url(host: &str, port: u16) -> String {
 }
 
 /// Checks the value of a `host` key.
-pub(crate) fn check_host(host: &str) -> Result<(), String> {
+#[doc(hidden)]
+pub fn check_host(host: &str) -> Result<(), String> {
     let reason = "must be a name or an IP address with an optional port, or a URL";
     check_url(&host_url(host, 443)).map_err(|_no_url| reason.to_owned())
 }
@@ -166,7 +174,8 @@ pub(crate) fn parse_base(lookup: Lookup<'_>, text: &str) -> Result<Url, ResolveE
 
 /// Reads the proxy and certificate settings from the `provider=...` string, or else from the
 /// environment.
-pub(crate) async fn route(lookup: Lookup<'_>) -> Result<Route, ResolveError> {
+#[doc(hidden)]
+pub async fn route(lookup: Lookup<'_>) -> Result<Route, ResolveError> {
     // `value` also falls back to the vendor's environment variable, if the provider defines one.
     let given = |key| lookup.value(key);
     let usual = Route::from_environment(lookup.io.environment());

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::common::cloud::{MachineAnswer, MachineId, Machines, Notice, Place};
-use crate::common::machine::{Facts, recognise};
-use crate::common::provider::OwnedLookup;
+use crate::cloud::{MachineAnswer, MachineId, Machines, Notice, Place};
+use crate::machine::{Facts, recognise};
+use crate::provider::OwnedLookup;
 use crate::{
     BuiltIn, Io, Kind, Provider, Query, ResolveError, built_in_providers, find, providers,
 };

@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::IpNet;
 
-use crate::common::keys::Key;
+use crate::keys::Key;
 use crate::{Address, AddressKind, Contact, Fate, Host, Instance, Query, QueryError};
 
 /// The shared options that choose which of a machine's addresses to join. Providers include them in

@@ -8,10 +8,10 @@ use crate::{Command, ExecError, Io, Kind, Limits, Output, ResolveError};
 const VARIABLES: &[&str] = &["PATH", "HOME", "LANG"];
 
 /// The default `PATH` for the program.
-pub(crate) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The command that runs `argv` within the limits of a lookup. It also gets the variables `more`.
-pub(crate) fn command<'a>(
+pub fn command<'a>(
     io: &Io,
     limits: &Limits,
     argv: Vec<String>,
@@ -32,7 +32,7 @@ pub(crate) fn command<'a>(
     }
 }
 
-pub(crate) const fn kind(error: &ExecError) -> Kind {
+pub const fn kind(error: &ExecError) -> Kind {
     match error {
         ExecError::Deadline { .. } => Kind::Timeout,
         ExecError::TooLarge { .. } => Kind::Answer,
@@ -42,7 +42,7 @@ pub(crate) const fn kind(error: &ExecError) -> Kind {
 }
 
 /// Adds the program's exit code and the last line of its stderr to `error`.
-pub(crate) fn with_exit_status(error: ResolveError, output: &Output) -> ResolveError {
+pub fn with_exit_status(error: ResolveError, output: &Output) -> ResolveError {
     let end = output.code.map_or_else(
         || "ended by a signal".to_owned(),
         |code| format!("exit code {code}"),
@@ -51,7 +51,7 @@ pub(crate) fn with_exit_status(error: ResolveError, output: &Output) -> ResolveE
 }
 
 /// Adds the last line of a program's stderr to `error`.
-pub(crate) fn with_last_line(error: ResolveError, stderr: &[u8]) -> ResolveError {
+pub fn with_last_line(error: ResolveError, stderr: &[u8]) -> ResolveError {
     let text = String::from_utf8_lossy(stderr);
     match text.lines().map(str::trim).rfind(|line| !line.is_empty()) {
         Some(line) => error.with("message", line),

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::common::io::BoxFuture;
-use crate::common::keys::Keys;
+use crate::io::BoxFuture;
+use crate::keys::Keys;
 use crate::{
     AddressKind, Io, Kind, Machines, Query, QueryError, ResolveError, Secret, Seen, decode_text,
 };
@@ -116,7 +116,8 @@ pub struct Pace {
 
 impl Pace {
     /// A pace with only an interval.
-    pub(crate) const fn every(seconds: u64) -> Self {
+    #[doc(hidden)]
+    pub const fn every(seconds: u64) -> Self {
         Self {
             interval: Duration::from_secs(seconds),
             refused: Duration::ZERO,
@@ -151,15 +152,16 @@ pub struct Lookup<'a> {
 
 /// The inputs of a [`Lookup`], for a client that cannot borrow them.
 #[derive(Debug, Clone)]
-pub(crate) struct OwnedLookup {
-    pub(crate) query: Query,
-    pub(crate) io: Io,
-    pub(crate) limits: Limits,
+#[doc(hidden)]
+pub struct OwnedLookup {
+    pub query: Query,
+    pub io: Io,
+    pub limits: Limits,
 }
 
 impl OwnedLookup {
     /// A lookup with the default limits.
-    pub(crate) fn new(query: Query, io: &Io) -> Self {
+    pub fn new(query: Query, io: &Io) -> Self {
         Self {
             query,
             io: io.clone(),
@@ -167,7 +169,7 @@ impl OwnedLookup {
         }
     }
 
-    pub(crate) const fn lookup(&self) -> Lookup<'_> {
+    pub const fn lookup(&self) -> Lookup<'_> {
         Lookup {
             query: &self.query,
             io: &self.io,
@@ -200,7 +202,8 @@ const INSTANCES_MAX: usize = 100_000;
 
 impl Lookup<'_> {
     /// Counts a response or file towards the limit of the whole answer.
-    pub(crate) fn count_bytes(&self, bytes: usize) -> Result<(), ResolveError> {
+    #[doc(hidden)]
+    pub fn count_bytes(&self, bytes: usize) -> Result<(), ResolveError> {
         if let Some(size) = &self.io.size {
             size.bytes.fetch_add(bytes, Ordering::Relaxed);
         }
@@ -209,7 +212,8 @@ impl Lookup<'_> {
 
     /// Records how many instances have been found so far. Every lookup is checked at its end; a
     /// provider with very long pages calls this to stop sooner.
-    pub(crate) fn count_instances(&self, seen: &Seen) -> Result<(), ResolveError> {
+    #[doc(hidden)]
+    pub fn count_instances(&self, seen: &Seen) -> Result<(), ResolveError> {
         if let Some(size) = &self.io.size {
             size.instances
                 .fetch_max(seen.instances.len(), Ordering::Relaxed);
@@ -235,12 +239,14 @@ impl Lookup<'_> {
     }
 
     /// Creates an error attributed to the query's provider.
-    pub(crate) const fn error(&self, kind: Kind, operation: &'static str) -> ResolveError {
+    #[doc(hidden)]
+    pub const fn error(&self, kind: Kind, operation: &'static str) -> ResolveError {
         ResolveError::new(kind, self.query.provider(), operation)
     }
 
     /// Returns the error for a lookup that has nothing to log in with.
-    pub(crate) fn no_credentials(&self, cause: &str) -> ResolveError {
+    #[doc(hidden)]
+    pub fn no_credentials(&self, cause: &str) -> ResolveError {
         let error = self.error(Kind::Credentials, "find the credentials");
         error.with("cause", cause)
     }
@@ -253,20 +259,23 @@ impl Lookup<'_> {
     }
 
     /// The name and value of the first environment variable of `key` that is set.
-    pub(crate) fn variable(&self, key: &str) -> Option<(&'static str, String)> {
+    #[doc(hidden)]
+    pub fn variable(&self, key: &str) -> Option<(&'static str, String)> {
         let mut names = self.query.key(key)?.variables();
         names.find_map(|name| Some((name, self.io.environment().value(name)?)))
     }
 
     /// Whether the `provider=...` string sets `key`, directly or through `<key>_file`.
-    pub(crate) fn is_in_query(&self, key: &str) -> bool {
+    #[doc(hidden)]
+    pub fn is_in_query(&self, key: &str) -> bool {
         self.query.value(key).is_some() || self.query.value(&format!("{key}_file")).is_some()
     }
 
     /// Chooses among groups of keys that exclude each other, such as ways to log in, and returns
     /// the first key of the chosen group. A group that the string mentions beats every variable.
     /// Otherwise the first group whose first key has a variable wins.
-    pub(crate) fn choose(&self, groups: &[&[&'static str]]) -> Option<&'static str> {
+    #[doc(hidden)]
+    pub fn choose(&self, groups: &[&[&'static str]]) -> Option<&'static str> {
         let in_query = |keys: &&&[&str]| keys.iter().any(|key| self.is_in_query(key));
         let mut firsts = groups.iter().filter_map(|keys| keys.first().copied());
         match groups.iter().find(in_query) {
@@ -284,7 +293,8 @@ impl Lookup<'_> {
 
     /// Like [`Lookup::secret`], for the secret of the user or key id in `owner`. Ignores a variable
     /// that belongs to someone else.
-    pub(crate) async fn secret_of(
+    #[doc(hidden)]
+    pub async fn secret_of(
         &self,
         key: &'static str,
         owner: &str,
@@ -296,7 +306,8 @@ impl Lookup<'_> {
     }
 
     /// Like [`Lookup::secret_of`], for a secret that is required.
-    pub(crate) async fn needed_secret_of(
+    #[doc(hidden)]
+    pub async fn needed_secret_of(
         &self,
         key: &'static str,
         owner: &str,
@@ -342,7 +353,8 @@ impl Lookup<'_> {
 
     /// Reads a secret from the file at `path`. `key` is the option, such as `token_file`, that
     /// named the file. Error messages mention `key`.
-    pub(crate) async fn secret_file(&self, key: &str, path: &str) -> Result<Secret, ResolveError> {
+    #[doc(hidden)]
+    pub async fn secret_file(&self, key: &str, path: &str) -> Result<Secret, ResolveError> {
         let error = || {
             let error = self.error(Kind::Credentials, "read the file of a secret");
             error.with("key", key).with("file", path)

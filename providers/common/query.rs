@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::common::grammar::{self, GrammarError, Pairs, sanitized, sanitized_name};
-use crate::common::keys::{Key, Keys, Need, nearest};
-use crate::common::redaction;
+use crate::grammar::{self, GrammarError, Pairs, sanitized, sanitized_name};
+use crate::keys::{Key, Keys, Need, nearest};
+use crate::redaction;
 
 /// Maximum length of the message that says why an option's value is invalid. The message may quote
 /// user input, so it needs a limit. This crate's own messages have at most 200 characters.
@@ -130,13 +130,15 @@ impl Query {
     }
 
     /// The non-empty items of a comma-separated value.
-    pub(crate) fn items<'q>(&'q self, key: &str) -> impl Iterator<Item = &'q str> + use<'q> {
+    #[doc(hidden)]
+    pub fn items<'q>(&'q self, key: &str) -> impl Iterator<Item = &'q str> + use<'q> {
         let items = self.value(key).unwrap_or_default().split(',');
         items.map(str::trim).filter(|item| !item.is_empty())
     }
 
     /// Whether the query has this key, even with an empty value.
-    pub(crate) fn has(&self, key: &str) -> bool {
+    #[doc(hidden)]
+    pub fn has(&self, key: &str) -> bool {
         self.values.contains_key(key)
     }
 
@@ -166,13 +168,15 @@ impl Query {
     }
 
     /// The error for a key that this query needs.
-    pub(crate) const fn missing(&self, key: &'static str) -> QueryError {
+    #[doc(hidden)]
+    pub const fn missing(&self, key: &'static str) -> QueryError {
         let provider = self.provider;
         QueryError::MissingKey { provider, key }
     }
 
     /// Returns the values of two keys that must be given together.
-    pub(crate) fn pair(
+    #[doc(hidden)]
+    pub fn pair(
         &self,
         first: &'static str,
         second: &'static str,

@@ -1,9 +1,9 @@
 //! A registry that lets other crates add their own providers to the built-in set.
 
-use crate::common::grammar::MASK;
-use crate::common::provider::{Limits, Lookup, Pace, Provider};
-use crate::common::redaction;
-use crate::common::resolve;
+use crate::grammar::MASK;
+use crate::provider::{Limits, Lookup, Pace, Provider};
+use crate::redaction;
+use crate::resolve;
 use crate::{Answer, Io, Kind, Query, QueryError, ResolveError, built_in_providers, find, tables};
 
 /// A set of providers with unique names. Use it to add providers from another crate. The free
@@ -72,7 +72,7 @@ impl Registry {
     /// Like [`crate::resolve_within`].
     ///
     /// # Errors
-    /// Like [`crate::resolve`], and [`Kind::Query`] if the query's provider is not in this
+    /// Like [`crate::resolve()`], and [`Kind::Query`] if the query's provider is not in this
     /// registry.
     ///
     /// # Cancel safety

@@ -5,16 +5,14 @@
 
 use tokio::time::{Instant, timeout};
 
-use crate::common::machine::explain_empty;
-use crate::common::provider::{Lookup, Provider};
+use crate::machine::explain_empty;
+use crate::provider::{Lookup, Provider};
 use crate::{AddressPolicy, Answer, Fate, Gap, Kind, ResolveError, Seen};
 
 /// Runs a provider's lookup within the time limit. From the instances found, chooses the addresses
 /// to join.
-pub(crate) async fn run(
-    provider: &dyn Provider,
-    lookup: Lookup<'_>,
-) -> Result<Answer, ResolveError> {
+#[doc(hidden)]
+pub async fn run(provider: &dyn Provider, lookup: Lookup<'_>) -> Result<Answer, ResolveError> {
     let policy = AddressPolicy::from_query(lookup.query, provider.order(lookup.query));
     let policy = policy.map_err(|error| ResolveError::query(provider.name(), error))?;
     let mut seen = Seen::default();

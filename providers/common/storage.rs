@@ -1,7 +1,7 @@
 //! What a program needs to reach a cloud's object storage as a lookup reaches that cloud's API.
 
-use crate::common::options;
-use crate::common::provider::OwnedLookup;
+use crate::options;
+use crate::provider::OwnedLookup;
 use crate::{
     AwsCredentials, AwsSource, BuiltIn, Io, Kind, Query, ResolveError, Route, Secret,
     aws_credentials, built_in_providers, tables,

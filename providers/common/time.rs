@@ -8,7 +8,8 @@ use time::UtcDateTime;
 use time::macros::format_description;
 
 /// A time in UTC, such as `2026-12-18T17:30:00Z` (RFC 3339). The first ten characters are the date.
-pub(crate) fn rfc3339(time: SystemTime) -> String {
+#[doc(hidden)]
+pub fn rfc3339(time: SystemTime) -> String {
     let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]Z");
     // Formatting fails only if the format names a part that the value lacks.
     UtcDateTime::from(time).format(format).unwrap_or_default()
@@ -83,7 +84,8 @@ fn parse_part(text: &str) -> Result<(u128, &str), &'static str> {
 }
 
 /// Parses the value of a timeout key. The error message is printed after the key's name.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+#[doc(hidden)]
+pub fn duration(text: &str) -> Result<Duration, String> {
     let parsed = parse_duration(text).ok().filter(|time| !time.is_zero());
     parsed.ok_or_else(|| format!("must be a positive duration such as `5s`, not `{text}`"))
 }

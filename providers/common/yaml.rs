@@ -14,7 +14,7 @@ const DEPTH_MAX: usize = 32;
 const VALUES_MAX: usize = 1_000_000;
 
 /// Parses a document. A `String` in `T` gets a scalar as it is written, also `007` or `1.10`.
-pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_depth: DEPTH_MAX,

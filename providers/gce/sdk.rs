@@ -33,7 +33,7 @@ pub(super) async fn token(
 ) -> Result<Secret, ResolveError> {
     // Install the process-wide crypto provider that Google's auth library needs. An error only
     // means that a crypto provider is already installed.
-    drop(crate::common::io::tls::cryptography().install_default());
+    drop(crate::common::cryptography().install_default());
     let work = tokio::task::spawn_blocking(move || fetch_blocking(json, scope, deadline));
     work.await.unwrap_or_else(|_panicked| {
         Err(error(Kind::Internal).with("cause", "Google's library panicked"))

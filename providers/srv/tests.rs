@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
 
-use crate::common::io::dns::tests::server::{DnsServer, Response, address, srv as wire};
+use crate::tests::mock::name_server::{DnsServer, Response, address, srv as wire};
 use crate::tests::mock::{contact_list, gaps};
 use crate::{
     Answer, Environment, FakeDns, Io, Kind, Query, Question, Record, RecordData, RecordKind,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{End, Scripted, parse};
 use crate::common::options::route;
-use crate::common::resolve::run;
+use crate::common::run_provider as run;
 use crate::tests::mock::{Exchange, MockServer, contact_list};
 use crate::{
     Answer, BoxFuture, Dns, Environment, FakeDns, FakeFiles, Fate, Io, Kind, Limits, Lookup, Notes,

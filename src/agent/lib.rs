@@ -22,6 +22,10 @@ mod statsd;
 mod tests;
 mod watches;
 
+// The tests need the built-in providers, which register themselves when they are linked.
+#[cfg(test)]
+use quorate_providers as _;
+
 pub use error::AgentError;
 pub use lifecycle::internals::Internals;
 pub use lifecycle::run::{await_address, await_interfaces, pick_address, report_failed_start, run};

@@ -23,3 +23,7 @@ pub use records::{Backup, Machine, Name, Position, Restored, Server, SuccessorRe
 
 #[cfg(test)]
 mod tests;
+
+// The tests need the built-in providers, which register themselves when they are linked.
+#[cfg(test)]
+use quorate_providers as _;

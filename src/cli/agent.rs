@@ -11,7 +11,7 @@ use quorate_config::{
     self as config, Config, ConfigError, ConfigErrors, Mode, ProofKind, Unchecked,
 };
 use quorate_directory::Directory;
-use quorate_providers::{Io, Query};
+use quorate_discovery::{Io, Query};
 use tracing::warn;
 
 use super::{Failure, Out, World};

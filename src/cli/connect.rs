@@ -245,7 +245,7 @@ fn token_in(path: &Path) -> Result<Secret, String> {
         let why = format!("larger than {} KiB", TOKEN_BYTES_MAX / 1024);
         return Err(fail(io::Error::other(why)));
     }
-    let text = quorate_providers::internal::decode_text(&bytes);
+    let text = quorate_discovery::decode_text(&bytes);
     let text = text.map_err(|error| format!("token file {} {error}", path.display()))?;
     let token = text.trim();
     // This is no error, because scripts also name a file where no token is needed.

@@ -9,8 +9,7 @@ use quorate_base::host::open_regular;
 use quorate_base::tls::sha256;
 use quorate_base::types::JoinTokenText;
 use quorate_config::{CaDigests, JoinRule, JoinSource, TokenRule};
-use quorate_providers::Query;
-use quorate_providers::internal::decode_text;
+use quorate_discovery::{Query, decode_text};
 use serde_json::{Value, json};
 
 use super::secret_file::{Place, save};

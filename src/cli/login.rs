@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use quorate_api::login::{Credentials, Signer};
 use quorate_base::acl::Secret;
+use quorate_discovery::{AwsSource, Io, aws_region, detect_cloud};
 use quorate_enrol::proof::aws_credentials;
-use quorate_providers::Io;
-use quorate_providers::internal::{AwsSource, aws_region, detect_cloud};
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
 

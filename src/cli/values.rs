@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read;
 
 use quorate_config::parse_duration;
-use quorate_providers::internal::decode_text;
+use quorate_discovery::decode_text;
 
 use super::{Failure, World};
 

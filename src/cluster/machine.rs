@@ -10,7 +10,7 @@ use quorate_autojoin::cloud::{
 };
 use quorate_base::types::Locality;
 use quorate_config::CloudConfig;
-use quorate_providers::{MachineId, Place};
+use quorate_discovery::{MachineId, Place};
 
 /// Where this agent runs, from its cloud and its settings.
 #[derive(Debug)]

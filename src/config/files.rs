@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use quorate_base::acl::DefaultPolicy;
 use quorate_base::host::open_regular;
 use quorate_base::types::short_list;
-use quorate_providers::internal::decode_text;
+use quorate_discovery::decode_text;
 
 use super::error::ConfigError;
 use super::layer::Layers;

@@ -2,7 +2,7 @@
 //! Both configuration validation and the running agent use this module.
 
 use quorate_base::types::{Address, AddressError};
-use quorate_providers::{QueryError, Registry};
+use quorate_discovery::{QueryError, Registry};
 
 /// An entry of `retry_join` or `start_join`. It has no `Debug`, because a `provider=...` string may
 /// contain credentials.

@@ -50,6 +50,10 @@ mod tests;
 mod tls;
 mod token_rule;
 
+// The tests need the built-in providers, which register themselves when they are linked.
+#[cfg(test)]
+use quorate_providers as _;
+
 pub use acl::{AclConfig, DownPolicy};
 pub use acl_rules::AclRules;
 pub use backup::BackupConfig;

@@ -18,7 +18,7 @@ pub(super) fn brief(text: &str) -> String {
 
 /// Masks possible credentials in a `provider=...` string or any other string.
 pub(super) fn query(text: &str) -> String {
-    quorate_providers::internal::redact_as(&quorate_base::types::hide_secrets(text), HIDDEN)
+    quorate_discovery::redact_as(&quorate_base::types::hide_secrets(text), HIDDEN)
 }
 
 /// Redacts credentials in the error message `why`. Each occurrence of `value` is replaced with a

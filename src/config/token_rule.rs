@@ -5,8 +5,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use quorate_base::acl::{NodeRights, Secret};
 use quorate_base::types::Loose;
-use quorate_providers::internal::{is_secret, read_pairs};
-use quorate_providers::{ADDRESS_KEYS, HTTP_KEYS};
+use quorate_discovery::{ADDRESS_KEYS, HTTP_KEYS, is_secret, read_pairs};
 
 use super::enrolment::{parse_digests, rule_field};
 use super::network::parse_network;

@@ -22,6 +22,10 @@ mod provider_list;
 mod tests;
 mod verdict;
 
+// The tests need the built-in providers, which register themselves when they are linked.
+#[cfg(test)]
+use quorate_providers as _;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -29,7 +33,7 @@ use std::time::Duration;
 use quorate_autojoin::join::{Call, Pace};
 use quorate_base::host::lock;
 use quorate_base::types::Reason;
-use quorate_providers::{Io, Kind, MachineAnswer, MachineId, OwnCloud, Query, ResolveError, Retry};
+use quorate_discovery::{Io, Kind, MachineAnswer, MachineId, OwnCloud, Query, ResolveError, Retry};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, StreamExt as _, stream};
-use quorate_providers::internal::lookup;
-use quorate_providers::{Answer, Io, Kind, ResolveError};
+use quorate_discovery::{Answer, Io, Kind, ResolveError, lookup};
 use tokio::time::{sleep, timeout};
 
 /// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate_autojoin::join::{Asker, Call};
-use quorate_providers::internal::{cost, resolve_within};
-use quorate_providers::{
-    Answer, Cost, Fate, Host, Instance, Io, Kind, Limits, Notes, Query, ResolveError,
+use quorate_discovery::{
+    Answer, Cost, Fate, Host, Instance, Io, Kind, Limits, Notes, Query, ResolveError, cost,
+    resolve_within,
 };
 use quorate_state::enrolment::ListedMachine;
 use tokio::sync::OnceCell;
@@ -79,7 +79,7 @@ impl ProviderList {
         let pages = if has_quota { count.div_ceil(PAGE) } else { 1 };
         let kind = self.answer.as_ref().err().map(ResolveError::kind);
         Call {
-            interval: quorate_providers::pace(query).interval,
+            interval: quorate_discovery::pace(query).interval,
             retry_after: self.errors().map(retry_after).max().unwrap_or_default(),
             duty_pause: PAGE_PAUSE * u32::try_from(pages.max(1)).unwrap_or(u32::MAX),
             has_failed: has_quota && count == 0 && self.error().is_some(),

@@ -3,8 +3,9 @@
 use std::sync::atomic::AtomicUsize;
 
 use futures_util::future::join_all;
-use quorate_providers::internal::{FakeDns, FakeFiles, Http, HttpError, Request};
-use quorate_providers::{BoxFuture, Environment, Reply};
+use quorate_discovery::{
+    BoxFuture, Environment, FakeDns, FakeFiles, Http, HttpError, Reply, Request,
+};
 use tokio::time::advance;
 
 use super::*;

@@ -5,8 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_providers::internal::Phase;
-use quorate_providers::{Instance, MachineAnswer, MachineState};
+use quorate_discovery::{Instance, MachineAnswer, MachineState, Phase};
 
 /// A machine is gone for good once two answers say so that are this far apart. An answer between them
 /// that it exists starts the count again; one that says nothing, such as an error, does not.
@@ -92,7 +91,7 @@ impl Witness {
 
 #[cfg(test)]
 mod tests {
-    use quorate_providers::{Kind, ResolveError};
+    use quorate_discovery::{Kind, ResolveError};
 
     use super::*;
 

@@ -16,7 +16,7 @@ use quorate_base::host::{Host, Stream};
 use quorate_base::tls::{Channel, Tls};
 use quorate_base::types::{Address, Announcement, JoinTokenText, NodeName, Reason};
 use quorate_config::{Config, ProofKind};
-use quorate_providers::Io;
+use quorate_discovery::Io;
 use quorate_state::enrolment::ListedMachine;
 use rand::seq::SliceRandom as _;
 use rcgen::{KeyPair, SigningKey as _};

@@ -11,8 +11,7 @@ use quorate_base::host::{lock, run_blocking};
 use quorate_base::types::{NodeId, Warning, chain};
 use quorate_config::{JoinSource, TokenRule};
 use quorate_directory::{Directory, MachineList};
-use quorate_providers::internal::plugins;
-use quorate_providers::{Kind, Query, ResolveError};
+use quorate_discovery::{Kind, Query, ResolveError, plugins};
 use tokio::time::Instant;
 
 use super::remedy::THROTTLED;

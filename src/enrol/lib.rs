@@ -41,6 +41,10 @@ mod stored;
 mod tests;
 mod trust;
 
+// The tests need the built-in providers, which register themselves when they are linked.
+#[cfg(test)]
+use quorate_providers as _;
+
 pub use admission::{Admissions, Joiners};
 pub use answer::Answer;
 pub use backoff::Backoff;

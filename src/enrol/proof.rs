@@ -6,10 +6,7 @@ use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use quorate_api::login::{AzureProof, Credentials, Signer};
 use quorate_base::tls::sha256;
 use quorate_config::{AZURE_AUDIENCE, Platform, SecureJoin, azure_application};
-use quorate_providers::Io;
-use quorate_providers::internal::{
-    AwsSource, aws_region, decode_text, detect_cloud, instance_metadata,
-};
+use quorate_discovery::{AwsSource, Io, aws_region, decode_text, detect_cloud, instance_metadata};
 use tokio::io::AsyncReadExt as _;
 
 use super::message::Proof;
@@ -177,7 +174,7 @@ pub async fn aws_credentials(
     source: AwsSource,
     region: &str,
 ) -> Result<Credentials, String> {
-    let found = quorate_providers::internal::aws_credentials(io, source, region).await;
+    let found = quorate_discovery::aws_credentials(io, source, region).await;
     let found = found.map_err(|error| error.to_string())?;
     let (id, secret) = (found.access_key_id, found.secret_access_key);
     let token = found.session_token.map(|token| token.reveal().to_owned());

@@ -7,8 +7,7 @@ use quorate_base::tls::Fault;
 use quorate_base::types::Warning;
 use quorate_config::{Platform, ProofKind};
 use quorate_directory::Directory;
-use quorate_providers::Io;
-use quorate_providers::internal::{AwsSource, aws_region};
+use quorate_discovery::{AwsSource, Io, aws_region};
 
 use super::exchange::{NO_IDENTITY, NO_TOKEN};
 use super::message::Proof;

@@ -25,6 +25,10 @@ pub mod testing;
 mod tests;
 mod wan;
 
+// The tests need the built-in providers, which register themselves when they are linked.
+#[cfg(test)]
+use quorate_providers as _;
+
 pub use handle::{Formation, Inputs, ServerFormation};
 pub use search::Search;
 pub use status::FormationStatus;

@@ -2,7 +2,7 @@
 
 use quorate_cluster::membership::evidence::Evidence;
 use quorate_config::Config;
-use quorate_providers::Query;
+use quorate_discovery::Query;
 use tokio::sync::watch;
 
 use crate::evidence_gate::EvidenceGate;

@@ -17,7 +17,7 @@ use quorate_base::tls::{
     Issued, SERVER_CA_NAME, Signer, Tls, TlsError, make, new_key, sha256, verify_chain,
 };
 use quorate_base::types::NodeId;
-use quorate_providers::internal::decode_text;
+use quorate_discovery::decode_text;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject as _;

@@ -96,7 +96,6 @@ const PROVIDER_MODULES: Levels = &[
     ("queries", 13),
     ("mod", 13),
     ("functions", 14),
-    ("internal", 15),
 ];
 
 /// The level of one provider; above the runner of lookups, through which a provider is tested.
@@ -125,6 +124,7 @@ const IMPURE: &[&str] = &[
     "quorate_base::telemetry",
     "quorate_base::tls",
     "quorate_pki",
+    "quorate_discovery",
     "quorate_providers",
     "Instant",
     "SystemTime",
@@ -178,14 +178,14 @@ fn pure_modules_use_no_clock_randomness_io_or_log() {
     let all = PURE.iter().flat_map(|folder| sources(folder));
     // `bucket` is the client of the store, beside the decisions of `src/backup`.
     for source in all.filter(|source| source.module != "bucket") {
-        // These helpers are pure, and live in the providers because those need them too.
+        // These helpers are pure, and live in `quorate-discovery` because the providers need them too.
         let helpers = [
             "parse_duration",
             "decode_text",
             "{chain, is_private, root_cause, sources}",
         ];
         let code = helpers.iter().fold(source.code, |code, helper| {
-            code.replace(&format!("quorate_providers::internal::{helper}"), "")
+            code.replace(&format!("quorate_discovery::{helper}"), "")
         });
         let found = IMPURE.iter().filter(|word| names(&code, word));
         wrong.extend(found.map(|word| format!("{} names {word}", source.path.display())));

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use quorate_providers::internal::{KEYS_MAX, TEXT_BYTES_MAX, is_secret, read_pairs, redact};
+use quorate_discovery::{KEYS_MAX, TEXT_BYTES_MAX, is_secret, read_pairs, redact};
 use quorate_providers::{Query, QueryError, picture};
 
 /// The longest text that is also tested with every character escaped, which makes it ten times as

@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use quorate_discovery::Request;
 use quorate_providers::Reply;
-use quorate_providers::internal::Request;
 
 /// The objects by name.
 pub(crate) type Objects = BTreeMap<String, Vec<u8>>;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::{Gap, Host, Phase};
 use crate::ResolveError;
-use crate::common::grammar::sanitized;
+use crate::grammar::sanitized;
 
 /// Maximum length of an instance's id or description in a message, in characters. AWS and Azure ids
 /// can be 200 characters long.
@@ -75,7 +75,9 @@ impl Instance {
     }
 
     /// Sets tags that have no values, and drops the instance if `wanted` is not among them.
-    pub(crate) fn with_plain_tags(mut self, tags: Vec<String>, wanted: Option<&str>) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_plain_tags(mut self, tags: Vec<String>, wanted: Option<&str>) -> Self {
         self.tags = tags.into_iter().map(|tag| (tag, String::new())).collect();
         if wanted.is_some_and(|tag| !self.tags.contains_key(tag)) {
             return self.drop_because("lacks the tag");
@@ -84,7 +86,9 @@ impl Instance {
     }
 
     /// Drops the instance unless it has the tag `key=value`. An empty `value` matches any value.
-    pub(crate) fn kept_if_tagged(self, [key, value]: [&str; 2]) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn kept_if_tagged(self, [key, value]: [&str; 2]) -> Self {
         match self.tags.get(key) {
             Some(found) if value.is_empty() || found == value => self,
             _ => self.drop_because("lacks the tag"),
@@ -176,12 +180,16 @@ impl Address {
     }
 
     /// Like [`Address::in_network`], for any number of names and ids.
-    pub(crate) fn in_networks(self, networks: impl IntoIterator<Item: Into<String>>) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_networks(self, networks: impl IntoIterator<Item: Into<String>>) -> Self {
         networks.into_iter().fold(self, Self::in_network)
     }
 
     /// Like [`Address::spare`], if `is_spare`.
-    pub(crate) const fn spare_if(mut self, is_spare: bool) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn spare_if(mut self, is_spare: bool) -> Self {
         self.is_spare |= is_spare;
         self
     }
@@ -229,7 +237,8 @@ impl AddressKind {
 
 /// Returns `false` for loopback and link-local addresses. A VM's guest OS reports these along with
 /// its other addresses, but other machines cannot use them.
-pub(crate) const fn is_reachable(ip: &IpAddr) -> bool {
+#[doc(hidden)]
+pub const fn is_reachable(ip: &IpAddr) -> bool {
     let is_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unicast_link_local(),
@@ -276,7 +285,8 @@ impl Seen {
     }
 
     /// Adds the instance of one record. A malformed record becomes a gap, so that the others count.
-    pub(crate) fn add_record(&mut self, record: Result<Instance, ResolveError>) {
+    #[doc(hidden)]
+    pub fn add_record(&mut self, record: Result<Instance, ResolveError>) {
         match record {
             Ok(instance) => self.add(instance),
             Err(error) => self.gap(format!("a record of {}", error.operation()), error),

@@ -17,12 +17,12 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-pub(crate) use instance::is_reachable;
+pub use instance::is_reachable;
 pub use instance::{Address, AddressKind, Instance, Seen, is_private};
 pub use notes::Notes;
 pub use starting::Starting;
 pub use state::Phase;
-pub(crate) use state::{NOT_READY, States};
+pub use state::{NOT_READY, States};
 
 use crate::ResolveError;
 

@@ -50,7 +50,8 @@ impl Notes {
         self.lines().remedy.clone()
     }
 
-    pub(crate) fn set_remedy(&self, remedy: &str) {
+    #[doc(hidden)]
+    pub fn set_remedy(&self, remedy: &str) {
         self.lines().remedy = Some(shown(remedy));
     }
 
@@ -68,7 +69,8 @@ impl Notes {
     }
 
     /// Records that a machine is starting, for a provider that knows more than its state tells.
-    pub(crate) fn add_starting(&self, starting: Starting) {
+    #[doc(hidden)]
+    pub fn add_starting(&self, starting: Starting) {
         self.lines().starting.push(starting);
     }
 
@@ -86,7 +88,8 @@ impl Notes {
         self.lines().serials.get(id).cloned()
     }
 
-    pub(crate) fn add_serial(&self, id: &str, serial: &str) {
+    #[doc(hidden)]
+    pub fn add_serial(&self, id: &str, serial: &str) {
         self.lines().serials.insert(id.to_owned(), shown(serial));
     }
 

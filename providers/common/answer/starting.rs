@@ -18,7 +18,8 @@ pub struct Starting {
 }
 
 impl Starting {
-    pub(crate) fn new(instance: &Instance, why: &str, command: Option<String>) -> Self {
+    #[doc(hidden)]
+    pub fn new(instance: &Instance, why: &str, command: Option<String>) -> Self {
         Self {
             instance: instance.clone(),
             why: why.to_owned(),

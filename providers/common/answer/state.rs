@@ -5,20 +5,22 @@
 //! without it. So a machine is gone only if its vendor's word is known to mean that.
 
 use super::Instance;
-use crate::common::keys::check_list;
+use crate::keys::check_list;
 
 /// The reason for leaving out a machine that runs, but fails its platform's test of readiness.
-pub(crate) const NOT_READY: &str = "is not ready";
+#[doc(hidden)]
+pub const NOT_READY: &str = "is not ready";
 
 /// One vendor's words for the state of a machine. A machine in any other state is not joined, and
 /// counts as stopped, so that new servers wait for it.
 #[derive(Debug)]
-pub(crate) struct States {
+#[doc(hidden)]
+pub struct States {
     /// The guest runs or may run, so it is joined. A word may also be in `starting`.
-    pub(crate) running: &'static [&'static str],
-    pub(crate) starting: &'static [&'static str],
-    pub(crate) stopped: &'static [&'static str],
-    pub(crate) ended: &'static [&'static str],
+    pub running: &'static [&'static str],
+    pub starting: &'static [&'static str],
+    pub stopped: &'static [&'static str],
+    pub ended: &'static [&'static str],
 }
 
 /// What a machine's state means, in the same terms for all providers.
@@ -39,7 +41,7 @@ pub enum Phase {
 }
 
 impl States {
-    pub(crate) fn phase(&self, state: &str) -> Phase {
+    pub fn phase(&self, state: &str) -> Phase {
         match state {
             _ if is_among(self.starting, state) => Phase::Starting,
             _ if is_among(self.stopped, state) => Phase::Stopped,
@@ -50,7 +52,7 @@ impl States {
 
     /// Returns why a machine in `state` is excluded, or `None` if it may be running. If the query
     /// has a comma-separated list of `wanted` states, only those count.
-    pub(crate) fn exclusion_reason(&self, state: &str, wanted: Option<&str>) -> Option<String> {
+    pub fn exclusion_reason(&self, state: &str, wanted: Option<&str>) -> Option<String> {
         let is_wanted = match wanted {
             Some(list) => list.split(',').any(|word| word.trim() == state),
             // An API that has lost contact with a host cannot tell that its machines have stopped.
@@ -60,7 +62,10 @@ impl States {
     }
 
     /// Checks a query's list of states. `all` is the word that selects every state, if there is one.
-    pub(crate) fn check(&self, list: &str, all: Option<&str>) -> Result<(), String> {
+    ///
+    /// # Errors
+    /// The list has an unknown word.
+    pub fn check(&self, list: &str, all: Option<&str>) -> Result<(), String> {
         let known = [self.running, self.starting, self.stopped, self.ended];
         check_list(list, &known.concat(), all)
     }
@@ -68,7 +73,9 @@ impl States {
 
 impl Instance {
     /// Records the vendor's word for the state, and what it means.
-    pub(crate) fn with_state(mut self, state: String, states: &States) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_state(mut self, state: String, states: &States) -> Self {
         self.phase = states.phase(&state);
         self.state = Some(state);
         self
@@ -76,7 +83,9 @@ impl Instance {
 
     /// Like [`Instance::with_state`], but also excludes a machine that is not running. An earlier
     /// reason stays, because it shows that the query does not ask for the machine.
-    pub(crate) fn kept_if_running(mut self, state: String, states: &States) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn kept_if_running(mut self, state: String, states: &States) -> Self {
         self.dropped = self
             .dropped
             .or_else(|| states.exclusion_reason(&state, None));

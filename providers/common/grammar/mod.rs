@@ -105,7 +105,8 @@ fn read_pairs(text: &str, pairs: &mut Vec<Pair>) -> Result<(), (usize, Mistake)>
 }
 
 /// Formats `pairs` as a config string that [`read`] reads back unchanged. The keys must be unique.
-pub(crate) fn write<'a>(
+#[doc(hidden)]
+pub fn write<'a>(
     f: &mut impl fmt::Write,
     pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> fmt::Result {

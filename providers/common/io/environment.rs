@@ -32,7 +32,8 @@ impl Environment {
     }
 
     /// Whether a variable is `true`, in upper or lower case.
-    pub(crate) fn is_true(&self, name: &str) -> bool {
+    #[doc(hidden)]
+    pub fn is_true(&self, name: &str) -> bool {
         let value = self.value(name);
         value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }

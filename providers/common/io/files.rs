@@ -11,7 +11,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::io::AsyncReadExt as _;
 
 use super::BoxFuture;
-use crate::common::grammar::sanitized;
+use crate::grammar::sanitized;
 
 /// Maximum length of a path in an error message, in characters. The longest Linux file name (255
 /// bytes) still fits.

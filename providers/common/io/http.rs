@@ -65,7 +65,8 @@ pub struct Request {
 
 impl Request {
     /// Sets a header, unless the value has characters that a header cannot hold.
-    pub(crate) fn set_header(&mut self, name: &'static str, value: &str) {
+    #[doc(hidden)]
+    pub fn set_header(&mut self, name: &'static str, value: &str) {
         if let Ok(value) = HeaderValue::from_str(value) {
             self.headers.insert(name, value);
         }
@@ -133,13 +134,15 @@ impl Reply {
     }
 
     /// Returns the string that a JSON pointer, such as `/error/code`, selects in the body.
-    pub(crate) fn field(&self, pointer: &str) -> Option<String> {
+    #[doc(hidden)]
+    pub fn field(&self, pointer: &str) -> Option<String> {
         let body: Value = serde_json::from_slice(&self.body).ok()?;
         body.pointer(pointer)?.as_str().map(str::to_owned)
     }
 
     /// Returns the token in the response to a login.
-    pub(crate) fn access_token(&self) -> Option<Secret> {
+    #[doc(hidden)]
+    pub fn access_token(&self) -> Option<Secret> {
         let token = self.field("/access_token")?;
         (!token.is_empty()).then(|| Secret::new(token))
     }

@@ -10,7 +10,8 @@ use super::Reply;
 
 /// Responses by a key of the caller's choice. Times are values of `Clock::elapsed`.
 #[derive(Debug, Default)]
-pub(crate) struct Memory(Mutex<BTreeMap<String, Kept>>);
+#[doc(hidden)]
+pub struct Memory(Mutex<BTreeMap<String, Kept>>);
 
 #[derive(Debug)]
 struct Kept {
@@ -19,13 +20,13 @@ struct Kept {
 }
 
 impl Memory {
-    pub(crate) fn get(&self, key: &str, now: Duration) -> Option<Reply> {
+    pub fn get(&self, key: &str, now: Duration) -> Option<Reply> {
         let mut all = self.all();
         all.retain(|_, kept| now < kept.until);
         all.get(key).map(|kept| kept.reply.clone())
     }
 
-    pub(crate) fn keep(&self, key: String, reply: Reply, until: Duration) {
+    pub fn keep(&self, key: String, reply: Reply, until: Duration) {
         self.all().insert(key, Kept { reply, until });
     }
 

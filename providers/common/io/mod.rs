@@ -10,7 +10,6 @@ mod environment;
 mod exec;
 mod files;
 mod http;
-#[cfg(feature = "azure")]
 mod memory;
 mod multicast;
 mod proxy;
@@ -55,21 +54,26 @@ pub struct Io {
     exec: Arc<dyn Exec>,
     multicast: Arc<dyn Multicast>,
     clock: Arc<dyn Clock>,
-    pub(crate) notes: Option<Notes>,
+    #[doc(hidden)]
+    pub notes: Option<Notes>,
     /// Collects the records of responses that the running lookup could not read.
     skipped: Option<Sender<Gap>>,
     /// `None` outside a lookup of addresses.
     pub(crate) size: Option<Arc<Size>>,
-    #[cfg(feature = "azure")]
-    pub(crate) memory: Arc<memory::Memory>,
+    #[doc(hidden)]
+    pub memory: Arc<memory::Memory>,
     /// The cloud that `provider=auto cloud=...` declares this machine to be in.
-    pub(crate) assumed_cloud: Option<&'static str>,
-    pub(crate) aws_session_name: Option<String>,
+    #[doc(hidden)]
+    pub assumed_cloud: Option<&'static str>,
+    #[doc(hidden)]
+    pub aws_session_name: Option<String>,
     pub(crate) machines: Option<Arc<dyn Machines>>,
     /// See [`Io::with_stopped_machines`].
-    pub(crate) keeps_stopped: bool,
+    #[doc(hidden)]
+    pub keeps_stopped: bool,
     /// See [`Io::with_serials`].
-    pub(crate) reads_serials: bool,
+    #[doc(hidden)]
+    pub reads_serials: bool,
     /// See [`Io::paced_by_caller`].
     pub(crate) is_paced: bool,
 }
@@ -98,7 +102,6 @@ impl Io {
             notes: None,
             skipped: None,
             size: None,
-            #[cfg(feature = "azure")]
             memory: Arc::default(),
             assumed_cloud: None,
             aws_session_name: None,
@@ -213,12 +216,14 @@ impl Io {
     }
 
     /// Records a likely mistake in the query, which the user is told if the lookup finds nothing.
-    pub(crate) fn hint(&self, hint: &str) {
+    #[doc(hidden)]
+    pub fn hint(&self, hint: &str) {
         self.notes().add_hint(hint);
     }
 
     /// The notes of [`Io::with_notes`], or else new ones that nobody reads.
-    pub(crate) fn notes(&self) -> Notes {
+    #[doc(hidden)]
+    pub fn notes(&self) -> Notes {
         self.notes.clone().unwrap_or_default()
     }
 
@@ -238,7 +243,8 @@ impl Io {
 
     /// Reports a record that could not be read. Returns `error` if no lookup collects such reports,
     /// because the result would then look complete.
-    pub(crate) fn skip(&self, part: String, error: ResolveError) -> Result<(), ResolveError> {
+    #[doc(hidden)]
+    pub fn skip(&self, part: String, error: ResolveError) -> Result<(), ResolveError> {
         match &self.skipped {
             Some(sender) => sender
                 .send(Gap { part, error })

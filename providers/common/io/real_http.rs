@@ -250,7 +250,7 @@ async fn read(mut response: Response, bytes_max: usize, is_head: bool) -> Result
 /// Formats an error and its causes on one line. Omits the request's URL, which may contain a
 /// secret.
 fn causes(error: reqwest::Error) -> String {
-    crate::common::error::chain(&error.without_url())
+    crate::error::chain(&error.without_url())
 }
 
 #[cfg(test)]

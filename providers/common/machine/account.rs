@@ -8,17 +8,17 @@ use crate::{ResolveError, Rest, Secret};
 
 /// An access key. Temporary keys also have a session token.
 #[derive(Debug, Clone)]
-pub(crate) struct KeyPair {
-    pub(crate) id: String,
-    pub(crate) secret: Secret,
-    pub(crate) token: Option<Secret>,
+pub struct KeyPair {
+    pub id: String,
+    pub secret: Secret,
+    pub token: Option<Secret>,
 }
 
 /// The access key and the region.
 #[derive(Debug, Clone)]
-pub(crate) struct Account {
-    pub(crate) region: String,
-    pub(crate) pair: KeyPair,
+pub struct Account {
+    pub region: String,
+    pub pair: KeyPair,
 }
 
 /// The temporary access key of a machine's role, as returned by Alibaba's and Tencent's metadata
@@ -45,7 +45,7 @@ impl Account {
     /// Reads `region`, `access_key_id`, `access_key_secret` and `security_token` from the
     /// `provider=...` string. A missing region or access key is fetched from this machine's
     /// metadata service.
-    pub(crate) async fn find(rest: &Rest<'_>, cloud: Cloud) -> Result<Self, ResolveError> {
+    pub async fn find(rest: &Rest<'_>, cloud: Cloud) -> Result<Self, ResolveError> {
         let mut pair = pair(rest).await?;
         if pair.is_none()
             && let Some(metadata) = super::inside(rest, cloud).await?

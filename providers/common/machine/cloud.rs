@@ -2,7 +2,7 @@
 
 /// A cloud, container orchestrator or virtualisation platform.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cloud {
+pub enum Cloud {
     Kubernetes,
     Ecs,
     Aws,
@@ -18,7 +18,6 @@ pub(crate) enum Cloud {
     Scaleway,
     Vultr,
     Exoscale,
-    #[expect(clippy::enum_variant_names, reason = "the vendor's name")]
     UpCloud,
     OpenStack,
     VSphere,
@@ -59,17 +58,17 @@ impl Cloud {
     }
 
     /// Parses the value of `cloud=`.
-    pub(crate) fn from_name(word: &str) -> Option<Self> {
+    pub fn from_name(word: &str) -> Option<Self> {
         Self::all().find(|cloud| cloud.word() == word)
     }
 
     /// The value that names this cloud in `cloud=`.
-    pub(crate) fn word(self) -> &'static str {
+    pub fn word(self) -> &'static str {
         self.names().1
     }
 
     /// The cloud's name for display.
-    pub(crate) fn title(self) -> &'static str {
+    pub fn title(self) -> &'static str {
         self.names().2
     }
 

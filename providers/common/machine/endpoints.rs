@@ -9,10 +9,10 @@ use crate::Io;
 pub(super) const AWS_VARIABLE: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
 
 /// Overrides the URL of Azure's service, as in Microsoft's libraries.
-pub(crate) const AZURE_VARIABLE: &str = "AZURE_POD_IDENTITY_AUTHORITY_HOST";
+pub const AZURE_VARIABLE: &str = "AZURE_POD_IDENTITY_AUTHORITY_HOST";
 
 /// Overrides the host and port of Google's service, as in Google's libraries.
-pub(crate) const GOOGLE_VARIABLE: &str = "GCE_METADATA_HOST";
+pub const GOOGLE_VARIABLE: &str = "GCE_METADATA_HOST";
 
 /// The address that most clouds use.
 const DEFAULT_ENDPOINT: &str = "http://169.254.169.254";
@@ -80,7 +80,7 @@ pub(super) const fn ipv6_url(cloud: Cloud) -> Option<&'static str> {
 }
 
 /// The URL of the cloud's metadata service, after the variables that the vendor's libraries read.
-pub(crate) fn metadata_url(io: &Io, cloud: Cloud) -> String {
+pub fn metadata_url(io: &Io, cloud: Cloud) -> String {
     let variable = |name| io.environment().value(name);
     let configured = match cloud {
         Cloud::Aws => variable(AWS_VARIABLE).or_else(|| {
@@ -96,7 +96,7 @@ pub(crate) fn metadata_url(io: &Io, cloud: Cloud) -> String {
 }
 
 /// The variable that forbids requests to the cloud's metadata service, if it is set.
-pub(crate) fn disabled_by(io: &Io, cloud: Cloud) -> Option<&'static str> {
+pub fn disabled_by(io: &Io, cloud: Cloud) -> Option<&'static str> {
     let variable = match cloud {
         Cloud::Aws => "AWS_EC2_METADATA_DISABLED",
         Cloud::Alibaba => "ALIBABA_CLOUD_ECS_METADATA_DISABLED",

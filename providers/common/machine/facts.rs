@@ -42,13 +42,13 @@ pub(super) const VARIABLES: [&str; 2] =
 const BYTES_MAX: usize = 4 << 10;
 
 /// The firmware strings, file contents and environment variables that reveal this machine's cloud.
-/// Each key is a name from [`STRINGS`], [`FILES`] or [`VARIABLES`].
+/// Each key is a name from `STRINGS`, `FILES` or `VARIABLES`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Facts(BTreeMap<&'static str, String>);
+pub struct Facts(BTreeMap<&'static str, String>);
 
 impl Facts {
     /// Reads the firmware strings, files and variables, skipping any that cannot be read.
-    pub(crate) async fn read(io: &Io) -> Self {
+    pub async fn read(io: &Io) -> Self {
         let file = async |name: &'static str, path: String| {
             let found = io.files().read(Path::new(&path), BYTES_MAX).await.ok()?;
             let text = String::from_utf8_lossy(&found.bytes).trim().to_owned();
@@ -75,7 +75,7 @@ impl Facts {
     }
 
     /// The vendor and product names of the machine, for errors.
-    pub(crate) fn shown(&self) -> String {
+    pub fn shown(&self) -> String {
         let rendered = |name| Some(format!("{name} \"{}\"", self.text(name)?));
         let all: Vec<String> = ["sys_vendor", "product_name"]
             .into_iter()

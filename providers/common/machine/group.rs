@@ -7,10 +7,10 @@ use crate::{Instance, Key, Kind, Query, QueryError, ResolveError, Rest};
 
 /// The name of the option `group_of=<machine id>`, which selects all machines in that machine's
 /// instance group.
-pub(crate) const KEY: &str = "group_of";
+pub const KEY: &str = "group_of";
 
 /// Limits a query to one machine. `provider=auto` reads the tags of this machine with it.
-pub(crate) const INSTANCE_ID: Key = Key::optional(
+pub const INSTANCE_ID: Key = Key::optional(
     "instance_id",
     "id of the only instance to read; default: all",
 );
@@ -20,7 +20,7 @@ pub(crate) const INSTANCE_ID: Key = Key::optional(
 ///
 /// `tag` lists the keys that make up a tag filter, such as `tag_key` and `tag_value`. The query
 /// must set all of them. With `group_of`, it may instead set none of them.
-pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryError> {
+pub fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryError> {
     if query.value(KEY).is_some() && !tag.iter().any(|key| query.has(key)) {
         return Ok(());
     }
@@ -33,7 +33,7 @@ pub(crate) fn check(query: &Query, tag: &[&'static str]) -> Result<(), QueryErro
 
 /// Returns an error saying that machine `id` is in no instance group. `kind` is the vendor's term
 /// for such a group. The error is retryable, because the API may not list a new machine at once.
-pub(crate) fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
+pub fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
     let cause = format!(
         "{id} is in no {kind}; tag the machines and ask for the tag, as in `provider=auto tag_key=role tag_value=server`"
     );
@@ -43,7 +43,7 @@ pub(crate) fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
 
 /// Marks the instance as excluded unless its id is in `members`, the machines of the selected
 /// instance group. If `members` is `None`, nothing is excluded.
-pub(crate) fn restrict(members: Option<&[String]>, instance: Instance) -> Instance {
+pub fn restrict(members: Option<&[String]>, instance: Instance) -> Instance {
     let has = |all: &[String]| instance.id.as_ref().is_some_and(|id| all.contains(id));
     if members.is_none_or(has) {
         instance
@@ -54,7 +54,7 @@ pub(crate) fn restrict(members: Option<&[String]>, instance: Instance) -> Instan
 
 /// Resolves the option `group_of=<machine id>` to the ids of all machines in that machine's group.
 /// Returns `None` if the option is not set. `machines` yields each machine's id and group id.
-pub(crate) fn members<'a>(
+pub fn members<'a>(
     rest: &Rest<'_>,
     kind: &str,
     machines: impl Iterator<Item = (&'a str, Option<&'a str>)> + Clone,
@@ -72,7 +72,7 @@ pub(crate) fn members<'a>(
 }
 
 /// Marks the instance as excluded if it lacks the tag given by `tag_key` and `tag_value`.
-pub(crate) fn tagged(query: &Query, instance: Instance) -> Instance {
+pub fn tagged(query: &Query, instance: Instance) -> Instance {
     let value = query.value("tag_value").unwrap_or_default();
     let has = |key| instance.tags.get(key).is_some_and(|found| found == value);
     if query.value("tag_key").is_none_or(has) {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::Cloud;
 use super::endpoints::{Auth, ipv6_url, is_token_optional, metadata_url, service};
-use crate::common::io::Reply;
+use crate::io::Reply;
 use crate::{Kind, ResolveError, Rest, Secret};
 
 const OPERATION: &str = "ask the machine's metadata service";
@@ -41,26 +41,26 @@ const TOKEN_SECONDS: &str = "300";
 const IBM_VERSION: &str = "2025-08-26";
 
 /// What Azure's service reports about this machine.
-#[derive(Deserialize)]
+#[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct AzureMachine {
-    pub(crate) az_environment: Option<String>,
-    pub(crate) resource_id: String,
-    pub(crate) subscription_id: String,
-    pub(crate) resource_group_name: String,
-    pub(crate) vm_scale_set_name: Option<String>,
-    pub(crate) tags_list: Option<Vec<AzureTag>>,
+pub struct AzureMachine {
+    pub az_environment: Option<String>,
+    pub resource_id: String,
+    pub subscription_id: String,
+    pub resource_group_name: String,
+    pub vm_scale_set_name: Option<String>,
+    pub tags_list: Option<Vec<AzureTag>>,
 }
 
-#[derive(Deserialize)]
-pub(crate) struct AzureTag {
-    pub(crate) name: String,
-    pub(crate) value: String,
+#[derive(Debug, Deserialize)]
+pub struct AzureTag {
+    pub name: String,
+    pub value: String,
 }
 
 /// The metadata service, with its token.
 #[derive(Debug, Clone)]
-pub(crate) struct Metadata<'a> {
+pub struct Metadata<'a> {
     rest: Rest<'a>,
     /// The client for the service's IPv6 address, if it has one and no variable names an address.
     ipv6: Option<Rest<'a>>,
@@ -71,7 +71,7 @@ pub(crate) struct Metadata<'a> {
 
 impl<'a> Metadata<'a> {
     /// Creates a client, and fetches a session token if needed. This machine must be in `cloud`.
-    pub(crate) async fn open(rest: &Rest<'a>, cloud: Cloud) -> Result<Self, ResolveError> {
+    pub async fn open(rest: &Rest<'a>, cloud: Cloud) -> Result<Self, ResolveError> {
         let io = rest.lookup().io;
         let (url, (default, auth)) = (metadata_url(io, cloud), service(cloud));
         let client = |url: &str| rest.at(url).map(Rest::direct);
@@ -156,11 +156,7 @@ impl<'a> Metadata<'a> {
     }
 
     /// Requests an access token from IBM's metadata service.
-    pub(crate) async fn ibm_token(
-        &self,
-        method: Method,
-        path: &str,
-    ) -> Result<Secret, ResolveError> {
+    pub async fn ibm_token(&self, method: Method, path: &str) -> Result<Secret, ResolveError> {
         let asked = self.rest.clone().within(TIMEOUT);
         let call = asked
             .call(method, OPERATION, path)
@@ -171,7 +167,7 @@ impl<'a> Metadata<'a> {
     }
 
     /// Fetches this machine's id. Supports AWS, Alibaba, Tencent, IBM, Exoscale and Hetzner.
-    pub(crate) async fn id(&self) -> Result<String, ResolveError> {
+    pub async fn id(&self) -> Result<String, ResolveError> {
         match self.cloud {
             Cloud::Ibm => self.ibm_field("/id").await,
             Cloud::Exoscale => self.needed("1.0/meta-data/instance-id").await,
@@ -182,7 +178,7 @@ impl<'a> Metadata<'a> {
 
     /// Fetches this machine's region. Supports AWS, Alibaba, Tencent and IBM. In Exoscale, returns
     /// the zone instead.
-    pub(crate) async fn region(&self) -> Result<String, ResolveError> {
+    pub async fn region(&self) -> Result<String, ResolveError> {
         match self.cloud {
             Cloud::Alibaba => self.needed("latest/meta-data/region-id").await,
             Cloud::Exoscale => self.needed("1.0/meta-data/availability-zone").await,
@@ -206,19 +202,19 @@ impl<'a> Metadata<'a> {
     }
 
     /// Fetches Azure's description of this machine.
-    pub(crate) async fn azure_machine(&self) -> Result<AzureMachine, ResolveError> {
+    pub async fn azure_machine(&self) -> Result<AzureMachine, ResolveError> {
         let path = "metadata/instance/compute?api-version=2021-08-01";
         self.json(path).await
     }
 
     /// Fetches the raw value at `path`; `None` if it does not exist.
-    pub(crate) async fn bytes(&self, path: &str) -> Result<Option<Vec<u8>>, ResolveError> {
+    pub async fn bytes(&self, path: &str) -> Result<Option<Vec<u8>>, ResolveError> {
         let reply = self.request(path).await?;
         Ok(reply.map(|reply| reply.body))
     }
 
     /// Fetches a short single-line value, such as an id or name; `None` if it does not exist.
-    pub(crate) async fn text(&self, path: &str) -> Result<Option<String>, ResolveError> {
+    pub async fn text(&self, path: &str) -> Result<Option<String>, ResolveError> {
         let Some(reply) = self.request(path).await? else {
             return Ok(None);
         };
@@ -232,13 +228,13 @@ impl<'a> Metadata<'a> {
     }
 
     /// Like [`Self::text`], but a missing value is an error.
-    pub(crate) async fn needed(&self, path: &str) -> Result<String, ResolveError> {
+    pub async fn needed(&self, path: &str) -> Result<String, ResolveError> {
         let text = self.text(path).await?;
         text.ok_or_else(|| self.malformed(path, "a required value is missing"))
     }
 
     /// Fetches and parses the JSON document at `path`.
-    pub(crate) async fn json<T: DeserializeOwned>(&self, path: &str) -> Result<T, ResolveError> {
+    pub async fn json<T: DeserializeOwned>(&self, path: &str) -> Result<T, ResolveError> {
         let reply = self.request(path).await?;
         let body = reply.map_or_default(|reply| reply.body);
         // Discard the parse error, because it could quote credentials.
@@ -247,8 +243,7 @@ impl<'a> Metadata<'a> {
 
     /// Fetches the JSON document at `path`, if it exists, with the present time. That time is the
     /// service's if it tells, because this machine's clock may be wrong.
-    #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
-    pub(crate) async fn dated<T: DeserializeOwned>(
+    pub async fn dated<T: DeserializeOwned>(
         &self,
         path: &str,
     ) -> Result<Option<(T, std::time::SystemTime)>, ResolveError> {
@@ -281,7 +276,7 @@ impl<'a> Metadata<'a> {
         self.accept(reply).map(Some)
     }
 
-    pub(crate) fn malformed(&self, path: &str, what: &str) -> ResolveError {
+    pub fn malformed(&self, path: &str, what: &str) -> ResolveError {
         let error = self.rest.error(Kind::Answer, OPERATION);
         error.with("path", path).with("reply", what)
     }

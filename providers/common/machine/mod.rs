@@ -8,29 +8,25 @@ mod cloud;
 mod comparison;
 mod endpoints;
 mod facts;
-pub(crate) mod group;
+pub mod group;
 mod metadata;
 mod signs;
 pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use account::{Account, KeyPair};
-pub(crate) use cloud::Cloud;
+pub use account::{Account, KeyPair};
+pub use cloud::Cloud;
 pub(crate) use comparison::explain_empty;
-#[cfg(feature = "azure")]
-pub(crate) use endpoints::AZURE_VARIABLE;
-#[cfg(feature = "gce")]
-pub(crate) use endpoints::GOOGLE_VARIABLE;
-pub(crate) use endpoints::{disabled_by, metadata_url};
-pub(crate) use facts::Facts;
-pub(crate) use metadata::Metadata;
-pub(crate) use signs::recognise;
+pub use endpoints::{AZURE_VARIABLE, GOOGLE_VARIABLE, disabled_by, metadata_url};
+pub use facts::Facts;
+pub use metadata::Metadata;
+pub use signs::recognise;
 
 use crate::{Io, Kind, Lookup, ResolveError, Rest};
 
 /// Whether this machine runs in `cloud`.
-pub(crate) async fn is_inside(io: &Io, cloud: Cloud) -> bool {
+pub async fn is_inside(io: &Io, cloud: Cloud) -> bool {
     io.assumed_cloud == Some(cloud.word())
         || signs::matching(&Facts::read(io).await, cloud).is_some()
 }
@@ -38,7 +34,7 @@ pub(crate) async fn is_inside(io: &Io, cloud: Cloud) -> bool {
 /// Returns a client for the metadata service if this machine runs in `cloud`. Providers use the
 /// client to fill in defaults such as the region. Outside `cloud`, returns `None`, and the user
 /// must configure those values.
-pub(crate) async fn inside<'a>(
+pub async fn inside<'a>(
     rest: &Rest<'a>,
     cloud: Cloud,
 ) -> Result<Option<Metadata<'a>>, ResolveError> {
@@ -51,11 +47,7 @@ pub(crate) async fn inside<'a>(
 }
 
 /// Returns a client for the metadata service of `cloud`, in which this machine is known to be.
-#[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
-pub(crate) async fn own_metadata(
-    lookup: Lookup<'_>,
-    cloud: Cloud,
-) -> Result<Metadata<'_>, ResolveError> {
+pub async fn own_metadata(lookup: Lookup<'_>, cloud: Cloud) -> Result<Metadata<'_>, ResolveError> {
     if let Some(variable) = disabled_by(lookup.io, cloud) {
         let error = lookup.error(Kind::Query, "ask the machine's metadata service");
         return Err(error.with("cause", &format!("{variable} forbids it")));
@@ -68,11 +60,7 @@ pub(crate) async fn own_metadata(
 ///
 /// If that option is absent, uses this machine's region. The vendor's environment variable is the
 /// last resort, because it is often set to a different region for other tools.
-pub(crate) async fn region(
-    rest: &Rest<'_>,
-    cloud: Cloud,
-    key: &str,
-) -> Result<String, ResolveError> {
+pub async fn region(rest: &Rest<'_>, cloud: Cloud, key: &str) -> Result<String, ResolveError> {
     let lookup = rest.lookup();
     let region = if let Some(given) = lookup.query.value(key) {
         given.to_owned()
@@ -95,7 +83,7 @@ pub(crate) async fn region(
 
 /// Rejects a region with unexpected characters. The region becomes part of the API's host name, so
 /// a bad value could send the credentials to another host.
-pub(crate) fn check_region(rest: &Rest<'_>, key: &str, region: &str) -> Result<(), ResolveError> {
+pub fn check_region(rest: &Rest<'_>, key: &str, region: &str) -> Result<(), ResolveError> {
     if region
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || c == '-')
@@ -114,7 +102,7 @@ fn region_error(rest: &Rest<'_>, cause: &str) -> ResolveError {
 /// Records that the option `key`, such as `region`, defaulted to the value `place`. If the lookup
 /// finds nothing, the user is told which default was used and where it came from. Does nothing if
 /// the user set the option in the `provider=...` string.
-pub(crate) fn searched(lookup: Lookup<'_>, key: &str, place: &str) {
+pub fn searched(lookup: Lookup<'_>, key: &str, place: &str) {
     if lookup.query.value(key).is_some() {
         return;
     }

@@ -13,7 +13,7 @@ use super::{Cloud, Facts};
 /// A rule for detecting which cloud this machine runs in. The first field names the entry of
 /// [`Facts`] to test: a firmware string, a file or an environment variable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sign {
+pub enum Sign {
     /// The entry exists, with any value.
     Present(&'static str),
     /// The entry equals the second field.
@@ -101,8 +101,8 @@ const fn signs(cloud: Cloud) -> &'static [Sign] {
     }
 }
 
-/// Returns the first of [`Cloud::all`] that is detected, and the rule that matched.
-pub(crate) fn recognise(facts: &Facts) -> Option<(Cloud, Sign)> {
+/// Returns the first of `Cloud::all` that is detected, and the rule that matched.
+pub fn recognise(facts: &Facts) -> Option<(Cloud, Sign)> {
     Cloud::all().find_map(|cloud| Some((cloud, matching(facts, cloud)?)))
 }
 
@@ -127,7 +127,7 @@ impl Sign {
     /// Returns the text that the rule looks for, quoted for display. Messages show this text
     /// instead of the machine's actual value, because that value could be a kernel command line
     /// containing secrets.
-    pub(crate) fn value(self) -> String {
+    pub fn value(self) -> String {
         match self {
             Self::Present(_) => String::new(),
             Self::Is(_, text)
@@ -138,7 +138,7 @@ impl Sign {
     }
 
     /// The name of the firmware string, file or variable that the rule tests.
-    pub(crate) const fn fact(self) -> &'static str {
+    pub const fn fact(self) -> &'static str {
         match self {
             Self::Present(fact)
             | Self::Is(fact, _)

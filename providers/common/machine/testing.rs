@@ -26,6 +26,7 @@ pub struct Network {
 
 impl Network {
     /// Adds a reply to a request such as `GET http://169.254.169.254/v1.json`.
+    #[must_use]
     pub fn with(mut self, request: &str, status: u16, body: &str) -> Self {
         self.replies
             .insert(request.to_owned(), (status, body.to_owned()));

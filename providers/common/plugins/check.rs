@@ -5,8 +5,8 @@ use serde_json::json;
 
 use super::machines::{NOTICES, PLACE, STATES};
 use super::plugin::{Input, Plugin, RESOLVE};
-use crate::common::error::chain;
-use crate::common::resolve;
+use crate::error::chain;
+use crate::resolve;
 use crate::{
     Io, Limits, Lookup, MachineId, MachineState, Machines as _, Output, Place, Provider as _,
     Query, ResolveError, Secret, Seen,

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::common::list::or_empty;
+use crate::list::or_empty;
 use crate::{ADDRESS_KEYS, About, Key, Need, decode_text, is_plain};
 
 /// The version of the protocol.

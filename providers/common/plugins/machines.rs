@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::plugin::{Input, Plugin};
-use crate::common::list::or_empty;
+use crate::list::or_empty;
 use crate::{
     BoxFuture, Kind, Lookup, MachineAnswer, MachineId, MachineState, Machines, Notice, Place,
     ResolveError, is_plain,

@@ -17,7 +17,7 @@ use std::sync::{PoisonError, RwLock};
 
 pub use check::check;
 
-use crate::common::grammar;
+use crate::grammar;
 use crate::{Provider, ResolveError, built_in_providers, find};
 use plugin::Plugin;
 

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use super::description::{Description, PROTOCOL, leak, message};
 use super::machines::{NOTICES, PLACE, STATES};
 use super::secrets::{BYTES_MIN, Scrubber};
-use crate::common::list::{self, Entry, or_empty};
-use crate::common::program::{self, with_exit_status, with_last_line};
+use crate::list::{self, Entry, or_empty};
+use crate::program::{self, with_exit_status, with_last_line};
 use crate::{
     ADDRESS_KEYS, About, BoxFuture, ExecError, Instance, Io, Keys, Kind, Limits, Lookup, Machines,
     Output, Pace, Phase, Provider, ResolveError, Secret, Seen, is_secret,

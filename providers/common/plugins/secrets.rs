@@ -6,7 +6,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
-use crate::common::grammar::MASK;
+use crate::grammar::MASK;
 
 /// A text that is not a declared secret in full is hidden from this length. Chosen so that values
 /// such as `1` and `false` do not garble a message.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use super::plugin::Plugin;
-use crate::common::error::chain;
-use crate::common::resolve;
+use crate::error::chain;
+use crate::resolve;
 use crate::{
     Environment, FakeDns, Io, Limits, Lookup, MachineId, Machines as _, Provider as _, Query,
     SystemExec,

@@ -10,7 +10,7 @@ mod tests;
 
 use rules::{Redactor, is_name};
 
-use crate::common::grammar::{self, GrammarError, MASK, Pair, Pairs, Picture, Reading, visible};
+use crate::grammar::{self, GrammarError, MASK, Pair, Pairs, Picture, Reading, visible};
 use crate::{Keys, QueryError};
 
 /// The name and the keys of a provider.

@@ -11,8 +11,8 @@ use std::ops::Range;
 
 use super::Table;
 use super::scan::{Urls, after_secret_name, merged, replaced, words};
-use crate::common::grammar::{MASK, Pair};
-use crate::common::keys::distance;
+use crate::grammar::{MASK, Pair};
+use crate::keys::distance;
 use crate::{Key, Keys};
 
 /// Names of secret keys in go-discover's providers, and parts of such names.

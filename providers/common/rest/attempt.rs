@@ -8,7 +8,7 @@ use reqwest::{Method, Url};
 use super::Call;
 use super::classify::is_transient;
 use super::pages::is_same_server;
-use crate::common::io::{HttpError, Reply, Request};
+use crate::io::{HttpError, Reply, Request};
 use crate::{Kind, ResolveError, Retry};
 
 /// Maximum number of attempts per API call. The goal is to survive four failures in a row: two

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Rest, attempt, lenient};
-use crate::common::io::Reply;
+use crate::io::Reply;
 use crate::{Kind, ResolveError, Secret};
 
 /// If the API rejects a signed request and the local clock is off by more than this, the request is
@@ -62,7 +62,9 @@ impl<'r> Call<'r> {
     }
 
     /// Like [`Call::query`], if there is a value.
-    pub(crate) fn optional_query(self, name: &str, value: Option<impl AsRef<str>>) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn optional_query(self, name: &str, value: Option<impl AsRef<str>>) -> Self {
         match value {
             Some(value) => self.query(name, value.as_ref()),
             None => self,
@@ -111,9 +113,9 @@ impl<'r> Call<'r> {
 
     /// Replaces the URL, headers and body with those of a request built by another library. The URL
     /// must be on this API's server.
-    #[cfg(feature = "aws")]
     #[must_use]
-    pub(crate) fn ready_made(mut self, url: Url, headers: HeaderMap, body: Vec<u8>) -> Self {
+    #[doc(hidden)]
+    pub fn ready_made(mut self, url: Url, headers: HeaderMap, body: Vec<u8>) -> Self {
         (self.url, self.headers, self.body) = (url, headers, body);
         self
     }
@@ -124,7 +126,8 @@ impl<'r> Call<'r> {
     }
 
     /// The name of the call in errors.
-    pub(crate) const fn operation(&self) -> &'static str {
+    #[doc(hidden)]
+    pub const fn operation(&self) -> &'static str {
         self.operation
     }
 
@@ -148,7 +151,8 @@ impl<'r> Call<'r> {
     }
 
     /// Sends a login request, and returns the access token of its response.
-    pub(crate) async fn access_token(&self) -> Result<Secret, ResolveError> {
+    #[doc(hidden)]
+    pub async fn access_token(&self) -> Result<Secret, ResolveError> {
         let token = self.send().await?.access_token();
         token.ok_or_else(|| self.rest.malformed(self.operation, "no token"))
     }

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::Call;
 use super::remedy::Denial;
-use crate::common::error::STATUS;
-use crate::common::io::Reply;
+use crate::error::STATUS;
+use crate::io::Reply;
 use crate::{Kind, ResolveError};
 
 /// A function that classifies a response: it returns the kind of error, or `None` for success. If a
@@ -141,7 +141,8 @@ pub fn xml_element(body: &[u8], name: &str) -> Option<String> {
 
 /// Extracts the error code from an Amazon (XML or JSON) or Azure (JSON) error response. Strips the
 /// `namespace#` prefix that Amazon's JSON may have.
-pub(crate) fn code(body: &[u8]) -> Option<String> {
+#[doc(hidden)]
+pub fn code(body: &[u8]) -> Option<String> {
     if let Some(code) = xml_element(body, "Code") {
         return Some(code);
     }

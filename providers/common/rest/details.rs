@@ -11,7 +11,8 @@ const CONCURRENCY: usize = 8;
 /// Adds the machines to `seen`, after `complete` has fetched the details of those that are not
 /// filtered out. Any failure is a gap named `<noun> <id>`: a machine can be deleted after it was
 /// listed, and that says nothing about the others.
-pub(crate) async fn add_details<F>(
+#[doc(hidden)]
+pub async fn add_details<F>(
     seen: &mut Seen,
     noun: &str,
     instances: Vec<Instance>,

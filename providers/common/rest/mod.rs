@@ -27,10 +27,9 @@ mod remedy;
 
 pub(crate) use attempt::doubled;
 pub use call::Call;
-#[cfg(any(feature = "aws", feature = "azure"))]
-pub(crate) use classify::code;
+pub use classify::code;
 pub use classify::{Judge, judge_status, xml_element};
-pub(crate) use details::add_details;
+pub use details::add_details;
 pub use pages::Pages;
 
 use std::fmt;
@@ -44,10 +43,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, Url};
 
-use crate::common::auth::Signer;
-use crate::common::io::{Identity, Route};
-use crate::common::options;
-use crate::common::provider::Lookup;
+use crate::auth::Signer;
+use crate::io::{Identity, Route};
+use crate::options;
+use crate::provider::Lookup;
 use crate::{Kind, ResolveError, Secret};
 
 /// A client for one API: its base URL, proxy and TLS settings, and credentials. `Debug` shows only
@@ -125,12 +124,15 @@ impl<'a> Rest<'a> {
 
     /// Like [`Rest::at`], but `endpoint=` or its variable overrides `default`. For APIs whose host
     /// is known only during the lookup.
-    pub(crate) fn at_endpoint(&self, default: &str) -> Result<Self, ResolveError> {
+    #[doc(hidden)]
+    pub fn at_endpoint(&self, default: &str) -> Result<Self, ResolveError> {
         self.at(&options::endpoint(self.lookup, default))
     }
 
     /// Verifies the server's certificate against `name`, if any, instead of the host of the URL.
-    pub(crate) fn with_server_name(mut self, name: Option<String>) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_server_name(mut self, name: Option<String>) -> Self {
         self.server_name = name;
         self
     }
@@ -167,7 +169,8 @@ impl<'a> Rest<'a> {
     }
 
     /// The time until this client's deadline.
-    pub(crate) fn left(&self) -> Duration {
+    #[doc(hidden)]
+    pub fn left(&self) -> Duration {
         self.until.saturating_sub(self.lookup.io.clock().elapsed())
     }
 
@@ -201,7 +204,8 @@ impl<'a> Rest<'a> {
 
     /// Signs each request, with a new signature for each attempt.
     #[must_use]
-    pub(crate) fn signed_by(mut self, signer: impl Signer + 'static) -> Self {
+    #[doc(hidden)]
+    pub fn signed_by(mut self, signer: impl Signer + 'static) -> Self {
         self.signer = Some(Arc::new(signer));
         self
     }
@@ -284,14 +288,16 @@ impl<'a> Rest<'a> {
     }
 
     /// Returns the error for a response that does not have the form of the API.
-    pub(crate) fn malformed(&self, operation: &'static str, what: &str) -> ResolveError {
+    #[doc(hidden)]
+    pub fn malformed(&self, operation: &'static str, what: &str) -> ResolveError {
         self.error(Kind::Answer, operation).with("reply", what)
     }
 
     /// Builds the "permission denied" error to report when an unfiltered list of machines is empty.
     /// Some APIs do not report a missing permission. They just omit the machines that the token may
     /// not read.
-    pub(crate) fn no_visible_machines(&self, operation: &'static str, hint: &str) -> ResolveError {
+    #[doc(hidden)]
+    pub fn no_visible_machines(&self, operation: &'static str, hint: &str) -> ResolveError {
         let error = self.error(Kind::Denied, operation);
         error
             .with("cause", "the token sees no machine at all")

@@ -60,11 +60,8 @@ impl<'r> Pages<'r> {
 
 impl Rest<'_> {
     /// Starts a GET request to `link`, unless it leads to another server.
-    pub(crate) fn link(
-        &self,
-        operation: &'static str,
-        link: &str,
-    ) -> Result<Call<'_>, ResolveError> {
+    #[doc(hidden)]
+    pub fn link(&self, operation: &'static str, link: &str) -> Result<Call<'_>, ResolveError> {
         let url = self.base.join(link).ok();
         let url = url.filter(|url| is_same_server(url, &self.base));
         let what = "the link to the next page leads to another server";
@@ -80,7 +77,8 @@ type Split<P, T> = fn(P) -> (Vec<T>, Option<String>);
 impl Call<'_> {
     /// Passes every page of a list to `each`, which returns the cursor of the next page if there is
     /// one. The cursor is sent as the query parameter `name`.
-    pub(crate) async fn each_page<P: DeserializeOwned>(
+    #[doc(hidden)]
+    pub async fn each_page<P: DeserializeOwned>(
         &self,
         name: &str,
         mut each: impl FnMut(P) -> Option<String>,
@@ -100,7 +98,8 @@ impl Call<'_> {
     /// Fetches every page of a list by following its "next" links, and returns all entries. `split`
     /// extracts the entries and the link from a page. The first request's query parameters are
     /// repeated for every page.
-    pub(crate) async fn all<P: DeserializeOwned, T>(
+    #[doc(hidden)]
+    pub async fn all<P: DeserializeOwned, T>(
         &self,
         split: Split<P, T>,
     ) -> Result<Vec<T>, ResolveError> {

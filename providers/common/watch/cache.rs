@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use crate::common::host_port;
+use crate::host_port;
 use crate::{Contact, Query};
 
 /// Maximum size of a cache file. A full cache holds 10,000 hosts and takes about 2 MiB.

@@ -1,6 +1,7 @@
 //! Polls several queries, and reports the changes as a stream.
 //!
 //! ```no_run
+//! # extern crate quorate_discovery as quorate_providers;
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! use quorate_providers::watch::Watch;
 //! use quorate_providers::{Io, Query};

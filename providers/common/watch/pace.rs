@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::common::rest::doubled;
+use crate::rest::doubled;
 use crate::{Answer, ResolveError, Retry};
 
 /// Minimum interval between lookups, whatever the answer's TTL is. Name servers rarely use a

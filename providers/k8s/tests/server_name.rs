@@ -14,7 +14,7 @@ use crate::{Environment, FakeClock, FakeDns, FakeFiles, Io, Query, RealHttp, res
 fn acceptor(name: &str) -> (TlsAcceptor, String) {
     let made = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
     let key = made.signing_key.serialize_der().try_into().unwrap();
-    let cryptography = Arc::new(crate::common::io::tls::cryptography());
+    let cryptography = Arc::new(crate::common::cryptography());
     let builder =
         ServerConfig::builder_with_provider(cryptography).with_safe_default_protocol_versions();
     let builder = builder.unwrap().with_no_client_auth();

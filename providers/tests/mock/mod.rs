@@ -20,6 +20,9 @@ mod bad;
 #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
 mod clock;
 mod exchange;
+#[path = "../../common/io/dns/tests/server.rs"]
+#[expect(dead_code, reason = "the tests of the resolver use the rest")]
+pub(crate) mod name_server;
 mod server;
 mod states;
 mod summary;

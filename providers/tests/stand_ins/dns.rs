@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
-use quorate_providers::internal::{Dns as _, DnsError, Question, RecordData, RecordKind};
+use quorate_discovery::{Dns as _, DnsError, Question, RecordData, RecordKind};
 use quorate_providers::{Kind, Retry, SystemDns};
 
 use crate::{Program, Sandbox, ask, contact_list, gaps, program};

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use hickory_proto::rr::rdata::CNAME;
 use hickory_proto::rr::{Name, RData, RecordType};
-use quorate_providers::internal::lookup;
+use quorate_discovery::lookup;
 use quorate_providers::{Answer, Io, ResolveError};
 use tokio::process::Command;
 

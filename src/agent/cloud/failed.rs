@@ -17,8 +17,8 @@ use quorate_base::types::{
 };
 use quorate_cluster::Cluster;
 use quorate_directory::{Finding, Inquiry, Verdict};
+use quorate_discovery::{MachineId, OwnCloud, ResolveError};
 use quorate_gossip::Roster;
-use quorate_providers::{MachineId, OwnCloud, ResolveError};
 use quorate_raft::{Freshness, Raft};
 use quorate_state::enrolment::GroupMember;
 use quorate_state::{Command, SERF_HEALTH, State};

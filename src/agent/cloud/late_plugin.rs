@@ -8,8 +8,7 @@ use quorate_base::log::info;
 use quorate_cluster::End;
 use quorate_cluster::tasks::Tasks;
 use quorate_config::Config;
-use quorate_providers::Provider;
-use quorate_providers::internal::{plugins, providers, read_pairs};
+use quorate_discovery::{Provider, plugins, providers, read_pairs};
 
 /// Each attempt may run a program for five seconds.
 const RETRY_DELAY: Duration = Duration::from_secs(10);

@@ -9,8 +9,8 @@ use std::time::Duration;
 use quorate_base::types::{ExponentialBackoff, Warning, WarningCode};
 use quorate_config::{JoinSource, Mode};
 use quorate_directory::{Asker, Directory};
+use quorate_discovery::{Place, Query};
 use quorate_enrol::Joiner;
-use quorate_providers::{Place, Query};
 use quorate_state::enrolment::ListedMachine;
 use tokio::time::sleep;
 

@@ -21,8 +21,8 @@ use quorate_cluster::Cluster;
 use quorate_cluster::machine::{Location, OwnMachine};
 use quorate_config::Config;
 use quorate_directory::{Directory, retry_after};
+use quorate_discovery::{Kind, MachineId, OwnCloud, Place, Query, ResolveError};
 use quorate_enrol::Joiner;
-use quorate_providers::{Kind, MachineId, OwnCloud, Place, Query, ResolveError};
 use quorate_services::Services;
 use tokio::time::sleep;
 

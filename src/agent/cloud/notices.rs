@@ -12,7 +12,7 @@ use quorate_base::telemetry::rfc3339;
 use quorate_base::types::duration::millis;
 use quorate_base::types::{ENDING, FleetInterval, STANDBY, Warning, WarningCode};
 use quorate_cluster::Cluster;
-use quorate_providers::OwnCloud;
+use quorate_discovery::OwnCloud;
 use quorate_raft::Raft;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};

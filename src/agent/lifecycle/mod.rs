@@ -20,11 +20,11 @@ use quorate_cluster::tasks::Endings;
 use quorate_cluster::{Cluster, End};
 use quorate_config::Config;
 use quorate_directory::Directory;
+use quorate_discovery::Io;
 use quorate_dns::Backend;
 use quorate_formation::server::rejoin_age;
 use quorate_health::status::Why;
 use quorate_http::{Api, Node as _};
-use quorate_providers::Io;
 use quorate_recovery::Recovery;
 use tokio::sync::mpsc;
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use quorate_base::types::{Warning, chain};
 use quorate_directory::remedy;
-use quorate_providers::{Kind, ResolveError};
+use quorate_discovery::{Kind, ResolveError};
 use serde::{Deserialize, Serialize};
 
 /// What was tried.

@@ -3,7 +3,7 @@
 use quorate_base::types::{chain, short_list};
 use quorate_config::ProofKind;
 use quorate_directory::{Finding, Verdict};
-use quorate_providers::{MachineId, OwnCloud, PROVIDERS, Place};
+use quorate_discovery::{MachineId, OwnCloud, Place, built_in_providers};
 
 use super::{Check, CheckResult, Outcome, Subject, patiently};
 use crate::cloud::listed::listed_server;
@@ -119,7 +119,10 @@ fn invented(cloud: &str, own: &MachineId) -> MachineId {
     // The ARN of an ECS task begins with its account, region and cluster.
     let (path, name) = own.id.split_at(own.id.rfind('/').unwrap_or_default());
     let mut id: String = path.chars().chain(name.chars().map(other_digit)).collect();
-    if PROVIDERS.iter().all(|provider| provider.name() != cloud) {
+    if built_in_providers()
+        .iter()
+        .all(|provider| provider.name() != cloud)
+    {
         // A plug-in's ids may be so short that a similar one exists. Its protocol names this one.
         "999999999".clone_into(&mut id);
     } else if id == own.id {

@@ -23,8 +23,8 @@ use quorate_base::host::{Host, Real, leaving_from};
 use quorate_base::types::chain;
 use quorate_config::{Config, Mode};
 use quorate_directory::Directory;
+use quorate_discovery::{Io, Query};
 use quorate_formation::join::Sources;
-use quorate_providers::{Io, Query};
 use tokio::time::timeout;
 
 pub use check_result::{Check, CheckResult, Outcome};

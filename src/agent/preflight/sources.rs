@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use quorate_autojoin::join::Cost;
 use quorate_autojoin::why::unbound_warning;
 use quorate_base::types::short_list;
+use quorate_discovery::Kind;
 use quorate_formation::join::lookup::{Listed, Lookup, Source};
-use quorate_providers::Kind;
 
 use super::{Check, CheckResult, Outcome, Subject, patiently};
 

@@ -16,8 +16,7 @@ use object_store::{
 };
 use quorate_base::host::run_blocking;
 use quorate_base::types::aws_domain;
-use quorate_providers::internal::{AwsSource, StorageAccess};
-use quorate_providers::{Io, Query, ResolveError};
+use quorate_discovery::{AwsSource, Io, Query, ResolveError, StorageAccess};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -170,7 +169,7 @@ async fn s3(
         // Other stores mostly ignore the region, and their machines have no metadata service.
         None if endpoint.is_some() => "us-east-1".to_owned(),
         None => {
-            let found = quorate_providers::internal::aws_region(&io, AwsSource::Chain).await;
+            let found = quorate_discovery::aws_region(&io, AwsSource::Chain).await;
             found.map_err(BucketError::from).map_err(|error| {
                 BucketError::store(format!("add ?region=NAME to the URL: {error}"))
             })?

@@ -4,8 +4,7 @@ use std::error::Error;
 use std::io;
 
 use quorate_base::types::{root_cause, sources};
-use quorate_providers::ResolveError;
-use quorate_providers::internal::HttpError;
+use quorate_discovery::{HttpError, ResolveError};
 use rustix::io::Errno;
 
 use crate::{Location, Service};

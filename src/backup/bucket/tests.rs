@@ -7,9 +7,9 @@ use std::io::Write;
 use std::sync::Mutex;
 
 use quorate_base::types::RaftId;
+use quorate_discovery::{BoxFuture, Environment, Io, Reply};
+use quorate_discovery::{FakeDns, Http, HttpError, Request};
 use quorate_pki::{ClusterSecret, Step};
-use quorate_providers::internal::{FakeDns, Http, HttpError, Request};
-use quorate_providers::{BoxFuture, Environment, Io, Reply};
 
 use super::*;
 use crate::{Backup, Manifest, Phase, Position, Server, SuccessorRecord};
@@ -673,7 +673,7 @@ async fn credentials_of_the_machine_are_used_if_the_store_refuses_those_of_the_p
         let query = format!(
             "provider=aws tag_key=a tag_value=b access_key_id={provider_key} secret_access_key=key"
         );
-        let queries = [quorate_providers::Query::parse(&query).unwrap()];
+        let queries = [quorate_discovery::Query::parse(&query).unwrap()];
         let location = "s3://backups?region=eu-west-1".parse().unwrap();
         let bucket = Bucket::open_datacenter(&location, "dc1", &io, &queries)
             .await
@@ -711,7 +711,7 @@ async fn credentials_of_the_provider_are_kept_if_they_reach_only_the_datacenters
     );
     let io = Io::new(Environment::fixed([role]), FakeDns::default()).with_http(fake);
     let query = "provider=aws tag_key=a tag_value=b access_key_id=id secret_access_key=key";
-    let queries = [quorate_providers::Query::parse(query).unwrap()];
+    let queries = [quorate_discovery::Query::parse(query).unwrap()];
     let location = "s3://backups?region=eu-west-1".parse().unwrap();
     let bucket = Bucket::open_datacenter(&location, "dc1", &io, &queries)
         .await

@@ -8,8 +8,7 @@ use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
-use quorate_providers::internal::{Request, Route, xml_element};
-use quorate_providers::{Io, Reply};
+use quorate_discovery::{Io, Reply, Request, Route, xml_element};
 use reqwest::StatusCode;
 
 use super::error::{Cause, NoConditions, Refusal};
@@ -46,9 +45,9 @@ impl HttpService for Transport {
         });
         let reply = sent.await.map_err(|error| {
             let kind = match error {
-                quorate_providers::internal::HttpError::Connect { .. } => HttpErrorKind::Connect,
-                quorate_providers::internal::HttpError::Broken { .. }
-                | quorate_providers::internal::HttpError::Cut { .. } => HttpErrorKind::Interrupted,
+                quorate_discovery::HttpError::Connect { .. } => HttpErrorKind::Connect,
+                quorate_discovery::HttpError::Broken { .. }
+                | quorate_discovery::HttpError::Cut { .. } => HttpErrorKind::Interrupted,
                 _ => HttpErrorKind::Unknown,
             };
             HttpError::new(kind, error)

@@ -49,7 +49,7 @@ pub use oldest_first::OldestFirst;
 pub use panics::{lock, propagate_panic};
 pub use private::create_private_dir;
 pub use proxy::proxy_for;
-pub use quorate_providers::Environment;
+pub use quorate_discovery::Environment;
 pub use real::{Real, boot_id, host_name, interface_of, ipv6_loopback_for};
 pub use regular::open_regular;
 pub use sockets::listening_sockets;

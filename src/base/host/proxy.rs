@@ -2,8 +2,7 @@
 
 use std::net::IpAddr;
 
-use quorate_providers::Environment;
-use quorate_providers::internal::Route;
+use quorate_discovery::{Environment, Route};
 use reqwest::Url;
 
 /// The proxy for `url`. As in Go, requests within the machine take none.

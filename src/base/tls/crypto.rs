@@ -1,6 +1,6 @@
 //! The choice of cryptography.
 
-pub use quorate_providers::internal::cryptography;
+pub use quorate_discovery::cryptography;
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 
 /// Creates a key on the curve P-256, the only one that enrolment sends and that other releases expect.

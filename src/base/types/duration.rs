@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-pub use quorate_providers::internal::parse_duration as parse_unsigned;
+pub use quorate_discovery::parse_duration as parse_unsigned;
 
 /// A duration in whole milliseconds, capped at `u64::MAX`.
 pub fn millis(time: Duration) -> u64 {

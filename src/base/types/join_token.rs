@@ -46,7 +46,7 @@ impl FromStr for JoinTokenText {
         let decode = |part: &str| BASE64.decode(part).ok()?.try_into().ok();
         let parse = || {
             // A variable or a setting may have been filled from a file, with its byte order mark.
-            let text = quorate_providers::internal::decode_text(text.as_bytes()).ok()?;
+            let text = quorate_discovery::decode_text(text.as_bytes()).ok()?;
             let (secret, pin) = text.trim().strip_prefix(PREFIX)?.split_once('.')?;
             Some(Self {
                 secret: decode(secret)?,

@@ -61,7 +61,7 @@ pub use loose::{Loose, LooseError, is_blank, is_same as is_same_field};
 pub use member::{Announcement, Member, MemberStatus, Role, ServerRole};
 pub use name::{Datacenter, NameError, NodeName};
 pub use named::Named;
-pub use quorate_providers::internal::{chain, is_private, root_cause, sources};
+pub use quorate_discovery::{chain, is_private, root_cause, sources};
 pub use reason::{Reason, ReasonError, Stage};
 pub use remedy::remedy;
 pub use secrets::{hide_secrets, holds_cluster_secret, is_secret};

@@ -6,7 +6,7 @@
 //! Unlike go-discover, this command always prints errors. It also exits with code 3 if the result
 //! is incomplete, for example because one region could not be read.
 
-use quorate_providers::internal::providers;
+use quorate_discovery::providers;
 
 use super::lookups::{Lookups, Outcome, problems};
 use super::{Failure, World};

@@ -1,7 +1,7 @@
 //! Formats the output of `discover -explain`, which shows why each cloud instance was included in
 //! the result or left out.
 
-use quorate_providers::{Fate, Instance};
+use quorate_discovery::{Fate, Instance};
 
 use super::lookups::{Finished, Outcome};
 

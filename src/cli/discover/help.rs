@@ -1,7 +1,6 @@
 //! Help for each provider, generated from the same tables that validate `provider=...` strings.
 
-use quorate_providers::internal::{Need, providers};
-use quorate_providers::{Key, Provider, Query};
+use quorate_discovery::{Key, Need, Provider, Query, providers};
 
 use super::{Failure, World};
 use crate::cli::table::columns;

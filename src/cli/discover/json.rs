@@ -7,8 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_base::types::chain;
-use quorate_providers::internal::redact;
-use quorate_providers::{Address, AddressKind, Answer, Contact, Fate, Host, Instance};
+use quorate_discovery::{Address, AddressKind, Answer, Contact, Fate, Host, Instance, redact};
 use serde_json::{Value, json};
 
 use super::lookups::{Finished, Lookups, Outcome};
@@ -118,9 +117,9 @@ fn errors(all: &[Finished<'_>]) -> Vec<Value> {
             Outcome::Answered(_) => return None,
             Outcome::Failed(error) => (error.kind(), chain(error), None),
             Outcome::Refused(error) => {
-                let picture = quorate_providers::picture(finished.text, error);
+                let picture = quorate_discovery::picture(finished.text, error);
                 let at = picture.map(|picture| picture.to_string());
-                (quorate_providers::Kind::Query, chain(error), at)
+                (quorate_discovery::Kind::Query, chain(error), at)
             }
         };
         Some(json!({

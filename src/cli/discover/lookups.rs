@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use quorate_providers::internal::{lookup, resolve_within};
-use quorate_providers::{Answer, Contact, Gap, Io, Limits, Notes, Query, QueryError, ResolveError};
+use quorate_discovery::{
+    Answer, Contact, Gap, Io, Limits, Notes, Query, QueryError, ResolveError, lookup,
+    resolve_within,
+};
 
 use super::{Count, World, chain, explain, query_error};
 

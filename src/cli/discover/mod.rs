@@ -20,7 +20,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 use quorate_config::{JoinSource, parse_duration};
-use quorate_providers::{Limits, QueryError};
+use quorate_discovery::{Limits, QueryError};
 
 use self::lookups::{Lookups, Outcome};
 use super::{DONE, FAILED, Failure, NOTHING, PARTIAL, World};
@@ -259,7 +259,7 @@ fn query_error(text: &str, error: &QueryError) -> String {
     if matches!(error, QueryError::UnknownProvider { valid, .. } if valid.len() > 1) {
         words.push_str(" (for a plug-in, `discover` takes -provider-dir)");
     }
-    let Some(picture) = quorate_providers::picture(text, error) else {
+    let Some(picture) = quorate_discovery::picture(text, error) else {
         return words;
     };
     for line in picture.to_string().lines() {

@@ -1,7 +1,6 @@
 //! Parses or validates `provider=...` strings and prints the result. No provider is contacted.
 
-use quorate_providers::internal::{read_pairs, redact_value};
-use quorate_providers::{Query, QueryError};
+use quorate_discovery::{Query, QueryError, read_pairs, redact_value};
 use serde_json::{Map, Value};
 
 use super::{DONE, FAILED, World, query_error};

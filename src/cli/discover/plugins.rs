@@ -2,8 +2,7 @@
 
 use std::path::Path;
 
-use quorate_providers::internal::plugins;
-use quorate_providers::{Io, Limits, Query};
+use quorate_discovery::{Io, Limits, Query, plugins};
 
 use super::{DONE, Discover, FAILED, Failure, World, chain, query_error, strings};
 

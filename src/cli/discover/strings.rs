@@ -6,7 +6,7 @@
 //! The shell also strips the quotes from `tag_value="a b"`, so this module puts them back. It does
 //! no I/O.
 
-use quorate_providers::internal::read_pairs;
+use quorate_discovery::read_pairs;
 
 /// Groups command-line arguments into `provider=...` strings, keeping their order. The result is
 /// empty only if `words` is empty.

@@ -9,8 +9,8 @@ use quorate_api::archive::Archive;
 use quorate_backup::bucket::{Bucket, BucketError, Label};
 use quorate_backup::{Location, Position};
 use quorate_base::host::{Host as _, Real};
+use quorate_discovery::Io;
 use quorate_http::{Client, ClientError};
-use quorate_providers::Io;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 

@@ -12,8 +12,8 @@ use quorate_backup::bucket::{Bucket, BucketError, Keys, split};
 use quorate_base::telemetry::rfc3339;
 use quorate_base::types::{bytes, short_list};
 use quorate_config::GossipKey;
+use quorate_discovery::Io;
 use quorate_http::Client;
-use quorate_providers::Io;
 use quorate_state::{Answer, Query};
 
 use crate::cli::connect::AgentOptions;

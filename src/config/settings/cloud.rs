@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_base::types::chain;
-use quorate_providers::internal::plugins;
+use quorate_discovery::plugins;
 
 use super::needs::{CLIENT, CLOUD};
 use super::reader::{Reader, duration};

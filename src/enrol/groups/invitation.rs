@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use quorate_config::{Config, JoinRule, JoinSource};
-use quorate_providers::internal::read_pairs;
+use quorate_discovery::read_pairs;
 use quorate_state::enrolment::Digest;
 use serde_json::json;
 

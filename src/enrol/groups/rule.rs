@@ -7,8 +7,7 @@
 use quorate_base::tls::sha256;
 use quorate_base::types::chain;
 use quorate_config::{Config, JoinRule, JoinSource};
-use quorate_providers::Query;
-use quorate_providers::internal::{Pairs, read_pairs, write_pairs};
+use quorate_discovery::{Pairs, Query, read_pairs, write_pairs};
 use quorate_state::enrolment::Group;
 use serde_json::{Map, Value, json};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt as _};
 use quorate_autojoin::join::SourceId;
-use quorate_providers::Query;
+use quorate_discovery::Query;
 use tokio::time::{Instant, sleep};
 
 use super::lookup::{HostList, Lookup};

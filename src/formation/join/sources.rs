@@ -9,7 +9,7 @@ use quorate_base::datadir::PeerAddress;
 use quorate_base::types::Address;
 use quorate_cluster::membership::evidence::Evidence;
 use quorate_config::{Config, JoinSource};
-use quorate_providers::{Query, Secret};
+use quorate_discovery::{Query, Secret};
 
 use super::SourceStatus;
 use super::lookup::Source;
@@ -212,7 +212,7 @@ pub(super) fn socket_addr(address: &Address) -> Option<SocketAddr> {
 fn parse(config: &Config, setting: &'static str, entry: &str) -> Result<Source, SourceError> {
     let fail = |reason: String| SourceError {
         setting,
-        entry: quorate_providers::internal::redact(entry),
+        entry: quorate_discovery::redact(entry),
         reason,
     };
     match JoinSource::parse(entry).map_err(|error| fail(error.to_string()))? {

@@ -27,7 +27,7 @@ impl World {
     fn new() -> Self {
         let config = Arc::new(test_config(&["--dev"]));
         let (dir, host) = (DataDir::memory(), Arc::new(Real));
-        let directory = quorate_directory::Directory::new(quorate_providers::Io::real());
+        let directory = quorate_directory::Directory::new(quorate_discovery::Io::real());
         let lookup = Lookup::new(directory, quorate_config::Mode::Server, 8301);
         let (reported, server_status) = watch::channel(None);
         let (evidence, seen) = watch::channel(Evidence::default());

@@ -10,9 +10,9 @@ use futures_util::future::join_all;
 use quorate_autojoin::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
 use quorate_autojoin::why::Refused;
 use quorate_base::types::{Address, NodeId, chain};
+use quorate_discovery::Kind;
 use quorate_enrol::{JoinFailure, Joiner};
 use quorate_gossip::{Gossip, GossipError, JoinReport};
-use quorate_providers::Kind;
 use tokio_util::sync::CancellationToken;
 
 use super::lookup::{Listed, Lookup, Source, Unresolved};
@@ -285,8 +285,8 @@ pub(super) fn random_delay(window: Window) -> Duration {
 mod tests {
     use quorate_config::Mode;
     use quorate_directory::Directory;
-    use quorate_providers::internal::{FakeDns, FakeFiles};
-    use quorate_providers::{Environment, Io, Query};
+    use quorate_discovery::{Environment, Io, Query};
+    use quorate_discovery::{FakeDns, FakeFiles};
 
     use super::super::pause::tests::token;
     use super::*;

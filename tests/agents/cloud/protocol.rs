@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use quorate_providers::internal::plugins::{check, load, names};
-use quorate_providers::internal::{FakeDns, SystemExec, redact};
+use quorate_discovery::plugins::{check, load, names};
+use quorate_discovery::{FakeDns, SystemExec, redact};
 use quorate_providers::{
     Answer, Environment, Io, Kind, Limits, Query, ResolveError, Retry, resolve,
 };
@@ -51,7 +51,7 @@ fn described_keys_are_checked_and_their_secrets_hidden() {
     ] {
         load(&folder(), text).unwrap();
     }
-    let all = quorate_providers::internal::providers();
+    let all = quorate_discovery::providers();
     assert_eq!(all.last().unwrap().name(), "scripted");
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use quorate_agent::Agent;
 use quorate_base::host::Real;
-use quorate_providers::internal::{FakeDns, FakeFiles, Http, HttpError, Request};
+use quorate_discovery::{FakeDns, FakeFiles, Http, HttpError, Request};
 use quorate_providers::{BoxFuture, Environment, Io, Reply};
 use reqwest::header::{HeaderMap, HeaderValue};
 use serde_json::{Value, json};

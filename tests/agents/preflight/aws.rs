@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt as _;
 
+use quorate_discovery::Request;
 use quorate_providers::Reply;
-use quorate_providers::internal::Request;
 use regex_lite::{Captures, Regex};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 

@@ -4,8 +4,8 @@
 
 use std::net::Ipv4Addr;
 
+use quorate_discovery::Request;
 use quorate_providers::Reply;
-use quorate_providers::internal::Request;
 use serde_json::{Value, json};
 
 use super::vendor::{Account, Vendor, env, reply, s3_action, store, with_header};

@@ -6,8 +6,8 @@ pub(super) mod store;
 use std::sync::{Arc, Mutex};
 
 use axum::http::StatusCode;
+use quorate_discovery::Request;
 use quorate_providers::Reply;
-use quorate_providers::internal::Request;
 
 #[derive(Default)]
 pub(super) struct Account {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime};
 
+use quorate_discovery::SystemClock;
 use quorate_providers::BoxFuture;
-use quorate_providers::internal::SystemClock;
 use rustix::time::{ClockId, Timespec};
 
 use crate::story;
@@ -50,7 +50,7 @@ impl Clock {
 #[derive(Debug)]
 pub struct ForProviders;
 
-impl quorate_providers::internal::Clock for ForProviders {
+impl quorate_discovery::Clock for ForProviders {
     fn now(&self) -> SystemTime {
         SystemClock.now()
     }

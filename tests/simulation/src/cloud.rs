@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_providers::internal::{Http, HttpError, Request};
+use quorate_discovery::{Http, HttpError, Request};
 use quorate_providers::{BoxFuture, Reply};
 use rand::RngExt as _;
 use tokio::time::sleep;

@@ -10,9 +10,9 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use quorate_autojoin::address::{Assigned, Interfaces};
 use quorate_base::host::{Datagrams, FileSystem, Host, Listener, Stream};
+use quorate_discovery::{Dns, DnsError, Known, Question, Record, RecordKind};
+use quorate_discovery::{Environment, Io};
 use quorate_formation::address::Cards;
-use quorate_providers::internal::{Dns, DnsError, Known, Question, Record, RecordKind};
-use quorate_providers::{Environment, Io};
 
 use crate::cloud::{Cloud, Identity};
 use crate::discovery::{lookup_fails, second_address};

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_base::types::ClusterId;
+use quorate_discovery::{HttpError, Request};
 use quorate_providers::Reply;
-use quorate_providers::internal::{HttpError, Request};
 use tokio::time::sleep;
 
 use crate::coverage::counted;

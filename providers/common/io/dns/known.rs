@@ -50,7 +50,8 @@ impl Known {
 
 impl Record {
     /// The address in the record, if it has one.
-    pub(crate) const fn ip(&self) -> Option<IpAddr> {
+    #[doc(hidden)]
+    pub const fn ip(&self) -> Option<IpAddr> {
         match self.data {
             RecordData::Address(ip) => Some(ip),
             RecordData::Srv { .. } => None,

@@ -14,7 +14,7 @@ mod settings;
 mod system;
 mod testing;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 pub use known::Known;
 pub use system::SystemDns;

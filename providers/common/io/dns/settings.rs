@@ -6,7 +6,7 @@ use std::time::Duration;
 use hickory_proto::rr::Name;
 use resolv_conf::{Config, ScopedIp};
 
-use crate::common::io::Environment;
+use crate::io::Environment;
 
 /// The path of the file.
 const PATH: &str = "/etc/resolv.conf";

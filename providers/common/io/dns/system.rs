@@ -11,7 +11,7 @@ use hickory_proto::rr::RecordType;
 
 use super::settings::Settings;
 use super::{Dns, DnsError, Known, Question, Record, RecordData, RecordKind, hosts, search};
-use crate::common::io::BoxFuture;
+use crate::io::BoxFuture;
 
 /// The resolver configured by `/etc/hosts` and `/etc/resolv.conf`.
 #[derive(Debug, Clone, Copy, Default)]

@@ -11,7 +11,7 @@ use reqwest::header::{HeaderMap, RETRY_AFTER};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::common::watch::Watch;
+use crate::watch::Watch;
 use crate::{
     About, Address, BoxFuture, Clock, Environment, FakeDns, Http, HttpError, Instance, Io, Keys,
     Kind, Lookup, Provider, Registry, Reply, Request, ResolveError, Rest, Seen,

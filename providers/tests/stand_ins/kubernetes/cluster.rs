@@ -4,7 +4,7 @@
 use std::net::SocketAddrV4;
 use std::path::Path;
 
-use quorate_providers::internal::SystemFiles;
+use quorate_discovery::SystemFiles;
 use quorate_providers::{
     Answer, Environment, Io, Query, RealHttp, ResolveError, SystemDns, resolve,
 };

@@ -5,7 +5,7 @@ mod cluster;
 
 use cluster::{Cluster, running};
 use futures_util::{StreamExt as _, stream};
-use quorate_providers::internal::FakeFiles;
+use quorate_discovery::FakeFiles;
 use quorate_providers::{Answer, Environment, Fate, Io, Kind, Query, RealHttp, SystemDns, resolve};
 use serde_json::{Value, json};
 

@@ -15,7 +15,7 @@ use hickory_proto::rr::{Name, RData, Record, RecordType};
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrStorage, sockopt};
 use quorate_base::log::warn;
 use quorate_base::types::NodeId;
-use quorate_providers::Query;
+use quorate_discovery::Query;
 use tokio::net::UdpSocket;
 
 const PORT: u16 = 5353;
@@ -180,8 +180,8 @@ fn listen(group: SocketAddr, own: IpAddr) -> io::Result<UdpSocket> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_providers::internal::{FakeDns, SystemMulticast};
-    use quorate_providers::{Environment, Io, resolve};
+    use quorate_discovery::{Environment, Io, resolve};
+    use quorate_discovery::{FakeDns, SystemMulticast};
 
     use super::*;
 

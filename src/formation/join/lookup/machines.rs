@@ -6,10 +6,10 @@ use std::net::{IpAddr, SocketAddr};
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_cluster::membership::evidence::{Instance, Instances};
 use quorate_directory::{Observation, Verdict};
-use quorate_providers::{Answer, Fate, Host, Notes};
+use quorate_discovery::{Answer, Fate, Host, Notes};
 
 /// A phrase such as `is stopped`, if the machine does not run but can be started again.
-fn why_stopped(instance: &quorate_providers::Instance) -> Option<String> {
+fn why_stopped(instance: &quorate_discovery::Instance) -> Option<String> {
     let state = instance.state.as_deref()?;
     (Verdict::of(Observation::Listed(instance)) == Verdict::Stopped).then(|| format!("is {state}"))
 }

@@ -20,8 +20,9 @@ use quorate_base::types::{Address, chain};
 use quorate_cluster::membership::evidence::Instances;
 use quorate_config::{DnsConfig, Mode};
 use quorate_directory::{Asker, Directory, ips, remedy, resolve_names};
-use quorate_providers::internal::{DnsError, plugins, redact};
-use quorate_providers::{Answer, Host, Kind, Notes, Query, ResolveError, Secret};
+use quorate_discovery::{
+    Answer, DnsError, Host, Kind, Notes, Query, ResolveError, Secret, plugins, redact,
+};
 
 const OWN_NAME_REMEDY: &str = "That name is in this agent's own DNS domain, which it can answer only \
     after it has joined. Put the servers' addresses into `retry_join`, or a name that another name \
@@ -150,8 +151,8 @@ impl Source {
         match self {
             Self::Remembered(_) | Self::Address(_) => Cost::Light,
             Self::Undescribed(..) => Cost::Call,
-            Self::Query(query) => match quorate_providers::internal::cost(query) {
-                quorate_providers::Cost::Nothing | quorate_providers::Cost::Names => Cost::Light,
+            Self::Query(query) => match quorate_discovery::cost(query) {
+                quorate_discovery::Cost::Nothing | quorate_discovery::Cost::Names => Cost::Light,
                 _ => Cost::Call,
             },
         }
@@ -160,7 +161,7 @@ impl Source {
     /// Returns this entry's `provider=...` query if the provider reads addresses from local files.
     pub fn of_files(&self) -> Option<&Query> {
         match self {
-            Self::Query(query) if !quorate_providers::folders(query).is_empty() => Some(query),
+            Self::Query(query) if !quorate_discovery::folders(query).is_empty() => Some(query),
             _ => None,
         }
     }
@@ -287,7 +288,7 @@ impl Lookup {
         if let Some(addr) = address.to_socket_addr(port) {
             return Ok(Listed::whole(vec![addr]));
         }
-        let answer = quorate_providers::internal::lookup(address.host(), self.directory.io()).await;
+        let answer = quorate_discovery::lookup(address.host(), self.directory.io()).await;
         let mut answer = answer.map_err(|error| {
             let mut unresolved = explain(&error);
             unresolved.remedy = self.remedy_for_own(address.host()).or(unresolved.remedy);
@@ -404,10 +405,10 @@ fn explain(error: &ResolveError) -> Unresolved {
         .is_some_and(|error| matches!(error, DnsError::NoName { .. } | DnsError::NoAddress { .. }));
     Unresolved {
         retry: match error.retry() {
-            quorate_providers::Retry::Never => Retry::Never,
-            quorate_providers::Retry::Backoff if is_absent => Retry::Soon,
-            quorate_providers::Retry::Backoff => Retry::Backoff,
-            quorate_providers::Retry::After(pause) => Retry::After(pause),
+            quorate_discovery::Retry::Never => Retry::Never,
+            quorate_discovery::Retry::Backoff if is_absent => Retry::Soon,
+            quorate_discovery::Retry::Backoff => Retry::Backoff,
+            quorate_discovery::Retry::After(pause) => Retry::After(pause),
         },
         kind: error.kind(),
         reason: chain(error),
@@ -419,10 +420,10 @@ fn explain(error: &ResolveError) -> Unresolved {
 mod tests {
     use std::sync::Mutex;
 
-    use quorate_providers::internal::{
+    use quorate_discovery::{Environment, Io, Reply};
+    use quorate_discovery::{
         FakeDns, FakeFiles, Http, HttpError, Question, Record, RecordData, RecordKind, Request,
     };
-    use quorate_providers::{Environment, Io, Reply};
 
     use super::*;
 
@@ -491,7 +492,7 @@ mod tests {
         fn send(
             &self,
             _request: Request,
-        ) -> quorate_providers::BoxFuture<'_, Result<Reply, HttpError>> {
+        ) -> quorate_discovery::BoxFuture<'_, Result<Reply, HttpError>> {
             *self.0.lock().unwrap() += 1;
             let reply = Reply {
                 status: 401,

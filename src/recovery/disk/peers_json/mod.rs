@@ -19,7 +19,7 @@ use quorate_autojoin::bootstrap::MEMBERS_MAX;
 use quorate_base::datadir::{DataDir, DataDirError, failed};
 use quorate_base::log::info;
 use quorate_base::types::{ClusterId, RaftId, join_with};
-use quorate_providers::internal::decode_text;
+use quorate_discovery::decode_text;
 use quorate_raft::Peer;
 use quorate_raft::offline::{Stored, StoredPeer, Upto};
 use serde::Deserialize;

@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use quorate_backup::{Manifest, Server};
 use quorate_base::types::{Member, MemberStatus, chain, short_list};
 use quorate_directory::{Observation, Verdict};
-use quorate_providers::{Host, Instance};
+use quorate_discovery::{Host, Instance};
 
 use super::Witness;
 

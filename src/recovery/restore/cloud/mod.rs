@@ -15,7 +15,7 @@ use quorate_backup::{Machine, Manifest, Server};
 use quorate_base::host::lock;
 use quorate_base::types::{chain, short_list};
 use quorate_directory::{CONFIRMATION, Verdict};
-use quorate_providers::MachineId;
+use quorate_discovery::MachineId;
 use quorate_server::serve::backups::Stores;
 use tokio::time::Instant;
 

@@ -245,7 +245,7 @@ impl AclAdmin {
                 Some(path) => tokio::fs::read(path).await.unwrap_or_default(),
                 None => Vec::new(),
             };
-            let text = quorate_providers::internal::decode_text(&bytes).unwrap_or_default();
+            let text = quorate_discovery::decode_text(&bytes).unwrap_or_default();
             match text.trim().parse::<u64>() {
                 Ok(index) if index == last => {}
                 Ok(index) => {

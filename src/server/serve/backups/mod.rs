@@ -10,8 +10,8 @@ use quorate_backup::Location;
 use quorate_backup::bucket::{Bucket, BucketError, Keys};
 use quorate_base::tls::Tls;
 use quorate_config::{BackupConfig, Config, GossipKey};
+use quorate_discovery::{Io, Query};
 use quorate_pki::HasSecret as _;
-use quorate_providers::{Io, Query};
 
 /// A server's places for backups, and their keys.
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! Answers of a real name server, and which of them are accepted.
 
-pub(crate) mod server;
+mod server;
 
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr as _;
