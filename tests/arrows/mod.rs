@@ -16,6 +16,7 @@ use scan::{bare, names};
 mod agent;
 mod citations;
 mod cycles;
+mod manifests;
 mod scan;
 
 /// Modules with their levels.
