@@ -202,6 +202,10 @@ fix:
 ci *STEPS:
     .ci/run {{STEPS}}
 
-# Run what CI leaves out, for several hours; needs root and an idle machine. `just ci STEP` repeats one step.
+# Run the suites for Kubernetes, systemd, the modules, real programs and the browser; needs root.
+platforms:
+    .ci/run --platforms
+
+# Run the platforms and what CI leaves out, for several hours; needs root and an idle machine. `just ci STEP` repeats one step.
 before-release:
     .ci/run --before-release

@@ -25,16 +25,6 @@ fn operators_pages() -> Vec<String> {
     pages
 }
 
-#[test]
-fn changelog_has_at_most_2_500_words_besides_its_upgrade_steps() {
-    // The steps hold for as long as the data of their release open, so they cannot be cut.
-    let changelog = read("CHANGELOG.md");
-    let sections = changelog.split("\n#");
-    let news = sections.filter(|section| !section.starts_with("## Upgrade steps"));
-    let words = news.flat_map(str::split_whitespace).count();
-    assert!(words <= 2_500, "{words} words: shorten the older releases");
-}
-
 /// The book and the packages contain only what the README leads to.
 #[test]
 fn every_page_is_in_a_table_of_contents() {

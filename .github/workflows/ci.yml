@@ -1,9 +1,13 @@
 name: CI
 
+# A change runs the steps for a merge. Every night the suites for the platforms run instead.
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "43 1 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -33,5 +37,5 @@ jobs:
           key: ci-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml') }}
           restore-keys: ci-
       # Network namespaces need root. Ubuntu's Chromium is a snap, which does not start in one.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CHROMIUM=google-chrome .ci/run
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CHROMIUM=google-chrome .ci/run ${{ github.event_name != 'push' && github.event_name != 'pull_request' && '--platforms' || '' }}
       - run: sudo chown -R "$USER" ~/.cache/quorate

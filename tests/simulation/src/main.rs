@@ -11,8 +11,8 @@
 //! `--rehearsal SEED` takes servers through a year in a scaling group.
 //! `--fork SEED` copies or reverts their disks, or lets the cloud deny them.
 //! `--rehearsal-without-cloud SEED` does so without `cloud.enabled`, and `--comparison SEED` compares both.
-//! `simulate --many N [FIRST]` runs all but the fleet, the cards, the churn and the comparison for many seeds. It also fails if a
-//! fault, a check or a rare branch was never reached, which takes about 120 seeds.
+//! `simulate --many N [FIRST]` runs all but the fleet, the cards, the churn and the comparison for many seeds. From 120 seeds on,
+//! it also fails if a fault, a check or a rare branch was never reached.
 //!
 //! Exits with 0 if all checks pass. Otherwise prints a command that reproduces the failure and
 //! exits with 1.

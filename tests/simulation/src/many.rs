@@ -64,7 +64,10 @@ struct Results {
     broken: u64,
 }
 
-/// Runs all kinds. Returns whether all passed, and reached everything that is counted.
+/// From this many seeds on, the runs have to reach everything that is counted.
+const SEEDS_TO_REACH_ALL: u64 = 120;
+
+/// Runs all kinds. Returns whether all passed, and with enough seeds reached everything that is counted.
 pub fn run(count: u64, first: u64) -> bool {
     let (totals, began) = (Mutex::new(Totals::default()), Instant::now());
     let runs_of = |kind: &Kind| count.div_ceil(kind.seeds_per_run);
@@ -102,7 +105,8 @@ pub fn run(count: u64, first: u64) -> bool {
     for name in &missing {
         println!("never reached: {name}");
     }
-    totals.results.values().all(|results| results.broken == 0) && missing.is_empty()
+    let has_reached_enough = missing.is_empty() || count < SEEDS_TO_REACH_ALL;
+    totals.results.values().all(|results| results.broken == 0) && has_reached_enough
 }
 
 /// Runs one seed, and adds its figures to the totals. Returns whether it passed.
