@@ -104,3 +104,36 @@ async fn tls_min_version_applies_to_each_port_unless_overridden() {
         }
     }
 }
+
+#[tokio::test]
+async fn ports_accept_a_client_with_only_a_post_quantum_key_exchange() {
+    let world = World::new();
+    let pki = Pki::new(&world, "ca");
+    let mut roots = RootCertStore::empty();
+    roots
+        .add(CertificateDer::from_pem_file(pki.ca()).unwrap())
+        .unwrap();
+    let mut provider = quorate_base::tls::cryptography();
+    // Agents call each other with this provider, so its first choice is theirs.
+    provider.kx_groups.truncate(1);
+    assert_eq!(
+        provider.kx_groups[0].name(),
+        rustls::NamedGroup::X25519MLKEM768
+    );
+    let client = ClientConfig::builder_with_provider(Arc::new(provider))
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .unwrap();
+    let client = client.with_root_certificates(roots).with_no_client_auth();
+    let client = TlsConnector::from(Arc::new(client));
+    let tls = json!({"tls": {"defaults": {"ca_file": pki.ca()}}});
+    let file = settings(&world, &pki, "server", tls);
+    let agent = world.agent(1, &["-server", "-https-port=8501", &file]);
+    agent.logged("agent running").await;
+    for port in [8300, 8501] {
+        let stream = TcpStream::connect((agent.addr(), port)).await.unwrap();
+        let secured = client
+            .connect("localhost".try_into().unwrap(), stream)
+            .await;
+        assert!(secured.is_ok(), "{port}: {secured:?}");
+    }
+}
