@@ -30,7 +30,7 @@ impl Location {
         let zone = config.zone.clone().unwrap_or_else(|| place.zone.clone());
         let timeout = config
             .reconnect_timeout
-            .map(|it| format!("{}ms", it.as_millis()));
+            .map(|timeout| format!("{}ms", timeout.as_millis()));
         let of_cloud = [
             (META_CLOUD, cloud),
             (META_REGION, &region),
@@ -40,13 +40,14 @@ impl Location {
         ];
         let of_cloud = of_cloud
             .into_iter()
-            .filter(|it| config.enabled && !it.1.is_empty());
-        let meta = of_cloud.chain(timeout.as_deref().map(|it| (META_RECONNECT, it)));
+            .filter(|(_, value)| config.enabled && !value.is_empty());
+        let meta = of_cloud.chain(timeout.as_deref().map(|timeout| (META_RECONNECT, timeout)));
         Self {
             meta: meta
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
-            locality: Some(Locality { region, zone }).filter(|it| *it != Locality::default()),
+            locality: Some(Locality { region, zone })
+                .filter(|locality| *locality != Locality::default()),
             place,
         }
     }

@@ -205,7 +205,7 @@ pub(crate) async fn follow_keys(cluster: Cluster) {
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn drop_removed_keys(cluster: Cluster, settings: watch::Receiver<Arc<Config>>) {
     loop {
-        let before = cluster.gossip.keys().filter(|it| it.all().count() > 1);
+        let before = cluster.gossip.keys().filter(|keys| keys.all().count() > 1);
         let fleet = cluster.clients_sharing_budget();
         sleep(REMOVAL_CHECK.at(fleet)).await;
         // An operator who changes the keys by reloads does so on one agent after the other.
@@ -236,7 +236,7 @@ async fn keys_of_servers(cluster: &Cluster) -> Option<Keys> {
     let offers = join_all(asked).await.into_iter().flatten();
     let all: Vec<Keys> = offers.filter_map(keys_of).collect();
     let servers = cluster.raft_view.borrow().peers.len();
-    let is_shared = |keys: &&Keys| all.iter().filter(|it| it == keys).count() * 2 > servers;
+    let is_shared = |keys: &&Keys| all.iter().filter(|other| other == keys).count() * 2 > servers;
     all.iter().find(is_shared).cloned()
 }
 

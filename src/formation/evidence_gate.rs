@@ -134,8 +134,8 @@ fn waiting_clients(
     };
     let shown: Vec<_> = sources.borrow().iter().map(SourceStatus::now).collect();
     let refused = shown.into_iter().flat_map(|source| source.refused);
-    let refused = refused.filter(|it| it.reason == Reason::KeyMismatch);
-    let addresses = refused.filter_map(|it| it.address.parse::<SocketAddr>().ok());
+    let refused = refused.filter(|refusal| refusal.reason == Reason::KeyMismatch);
+    let addresses = refused.filter_map(|refusal| refusal.address.parse::<SocketAddr>().ok());
     addresses.filter(is_client).collect()
 }
 
@@ -177,7 +177,10 @@ async fn fetch_keys(cluster: &Cluster, ports: Ports, evidence: &Evidence, has_mi
     let members = cluster.gossip.members();
     let is_alive =
         |addr: &SocketAddr| alive(&members).any(|member| member.info.gossip_addr == *addr);
-    let listed = evidence.listed.iter().filter(|it| !known.contains_key(it));
+    let listed = evidence
+        .listed
+        .iter()
+        .filter(|addr| !known.contains_key(addr));
     let port = ports.server;
     let listed = listed.map(|addr| (*addr, SocketAddr::new(addr.ip(), port)));
     let all = listed.chain(known.clone());
@@ -192,7 +195,7 @@ async fn fetch_keys(cluster: &Cluster, ports: Ports, evidence: &Evidence, has_mi
             let suffices =
                 is_alone || call::leader().send(pool, to, KEYS_TIMEOUT).await.ok()? == Some(to);
             let offer = call::gossip_keys().send(pool, to, KEYS_TIMEOUT).await.ok();
-            let offer = offer.filter(|it| gossip_keys::outranks(it, own))?;
+            let offer = offer.filter(|offer| gossip_keys::outranks(offer, own))?;
             let (alive, keys) = (offer.alive, gossip_keys::of_offer(&offer));
             Some(Offered {
                 addr,
@@ -219,18 +222,23 @@ async fn fetch_keys(cluster: &Cluster, ports: Ports, evidence: &Evidence, has_mi
 /// unless this server has seen them removed.
 fn best_offer<'a>(cluster: &Cluster, offers: &'a [Offered]) -> Option<&'a Offered> {
     let is_shared = |offer: &Offered| {
-        let same = offers.iter().filter(|it| it.keys == offer.keys);
-        is_majority(cluster, &same.map(|it| it.to).collect::<Vec<_>>())
+        let same = offers.iter().filter(|other| other.keys == offer.keys);
+        is_majority(cluster, &same.map(|other| other.to).collect::<Vec<_>>())
     };
-    let is_retired = |offer: &Offered| offer.keys.iter().any(|it| cluster.gossip.has_retired(it));
+    let is_retired = |offer: &Offered| offer.keys.iter().any(|key| cluster.gossip.has_retired(key));
     let valid = offers
         .iter()
-        .filter(|it| it.suffices && !is_retired(it) || is_shared(it));
-    valid.max_by_key(|it| (is_shared(it), it.alive))
+        .filter(|offer| offer.suffices && !is_retired(offer) || is_shared(offer));
+    valid.max_by_key(|offer| (is_shared(offer), offer.alive))
 }
 
 /// Whether the servers with these server ports are more than half of the raft configuration.
 fn is_majority(cluster: &Cluster, servers: &[SocketAddr]) -> bool {
     let peers = &cluster.raft_view.borrow().peers;
-    peers.iter().filter(|it| servers.contains(&it.1)).count() * 2 > peers.len()
+    peers
+        .iter()
+        .filter(|(_, addr)| servers.contains(addr))
+        .count()
+        * 2
+        > peers.len()
 }

@@ -95,9 +95,9 @@ pub fn kept_out(gossip: &Gossip, kind: ConflictKind, period: Duration) -> BTreeS
 /// The addresses of the members that were refused as duplicates, and turned out to have moved.
 pub fn moved(gossip: &Gossip) -> Vec<String> {
     let seen = Arc::clone(&gossip.conflicts().borrow());
-    let moved = seen.iter().filter(|it| has_moved(gossip, &it.conflict));
+    let moved = seen.iter().filter(|seen| has_moved(gossip, &seen.conflict));
     moved
-        .map(|it| it.conflict.theirs.addr.to_string())
+        .map(|seen| seen.conflict.theirs.addr.to_string())
         .collect()
 }
 

@@ -56,7 +56,7 @@ pub async fn open(
     let fetches_keys = secret.is_some();
     let moves_to_secret = fetches_keys && configured.is_some();
     let first = secret.filter(|_| configured.is_none());
-    let first = first.map(|it| Key::new(&it.active.gossip_key_bytes()));
+    let first = first.map(|secret| Key::new(&secret.active.gossip_key_bytes()));
     let first = first.transpose()?;
     let opening = dir.work(move |dir| {
         let mut keyring = if has_file {

@@ -294,7 +294,10 @@ async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallErr
         }
         Question::Removal(own) => {
             let entry = call::removal(own).send(pool, addr, TIMEOUT).await?;
-            if entry.as_ref().is_some_and(|it| it.removal.raft_id == own) {
+            if entry
+                .as_ref()
+                .is_some_and(|entry| entry.removal.raft_id == own)
+            {
                 peers.removal.send_replace(entry);
             }
             Answer::Alive

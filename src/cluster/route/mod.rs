@@ -390,7 +390,9 @@ impl Router {
         async move {
             while members.changed().await.is_ok() {
                 let now = Arc::clone(&members.borrow_and_update());
-                let failed = now.iter().filter(|it| it.status == MemberStatus::Failed);
+                let failed = now
+                    .iter()
+                    .filter(|member| member.status == MemberStatus::Failed);
                 let failed: Vec<_> = failed.map(|member| member.info.node_id).collect();
                 let ended =
                     alive_servers(&before).filter(|server| failed.contains(&server.0.info.node_id));

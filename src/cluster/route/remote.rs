@@ -236,7 +236,9 @@ impl Router {
             let Some(data) = data else { continue };
             if let Some(Answer::Instances(instances)) = data.answer() {
                 found.instances = instances;
-                found.instances.retain(|it| query.service.accepts(it));
+                found
+                    .instances
+                    .retain(|instance| query.service.accepts(instance));
                 (found.datacenter, found.is_filtered) = (Some(name.clone()), data.is_filtered());
             }
             if !found.instances.is_empty() {

@@ -71,17 +71,17 @@ impl Secondaries {
         let meant = self
             .seen
             .iter()
-            .filter(|it| follows(it.1) && is_meant(it.1));
-        let names: Vec<String> = meant.map(|it| it.0.to_string()).collect();
+            .filter(|(_, seen)| follows(seen) && is_meant(seen));
+        let names: Vec<String> = meant.map(|(name, _)| name.to_string()).collect();
         (!names.is_empty()).then(|| short_list(&names))
     }
 
     fn held(&self) -> Option<String> {
-        self.list(|it| it.status.held.is_some())
+        self.list(|seen| seen.status.held.is_some())
     }
 
     fn lagging(&self, now: Instant) -> Option<String> {
-        self.list(|it| it.status.held.is_none() && now.duration_since(it.advanced) >= LAG_MAX)
+        self.list(|seen| seen.status.held.is_none() && now.duration_since(seen.advanced) >= LAG_MAX)
     }
 }
 
@@ -92,7 +92,7 @@ pub(crate) async fn watch(router: Arc<Router>, warnings: Warnings) {
         own: router.own.to_string(),
         is_presumed: router
             .local()
-            .is_some_and(|it| it.guard().config.primary.is_some()),
+            .is_some_and(|local| local.guard().config.primary.is_some()),
         seen: BTreeMap::new(),
     };
     let warning = |what: String| {
@@ -108,7 +108,7 @@ pub(crate) async fn watch(router: Arc<Router>, warnings: Warnings) {
         // In a secondary, the replication raises these warnings about itself.
         if router
             .local()
-            .and_then(|it| it.replica().primary())
+            .and_then(|local| local.replica().primary())
             .is_some()
         {
             continue;

@@ -36,7 +36,10 @@ impl Startup {
         // A server that has lost the record with its cluster id is not new, and keeps its keyring.
         let is_new = self.former.or(announcement.cluster).is_none();
         let (keyring, keys) = gossip_keys::open(config, &self.dir, is_new).await?;
-        let keys = credentials.map_or_else(|| keys.clone(), |it| it.initial_keys(keys.clone()));
+        let keys = credentials.map_or_else(
+            || keys.clone(),
+            |credentials| credentials.initial_keys(keys.clone()),
+        );
         let settings = GossipConfig {
             host: leaving_from(Arc::clone(&self.host), config.gossip_bind().ip()),
             bind: config.gossip_bind(),

@@ -76,5 +76,7 @@ fn shared(runtime: &OnceLock<Option<Runtime>>, name: &str, threads: usize) -> Ha
         builder.worker_threads(threads).thread_name(name);
         builder.build().ok()
     });
-    runtime.as_ref().map_or(current, |it| it.handle().clone())
+    runtime
+        .as_ref()
+        .map_or(current, |runtime| runtime.handle().clone())
 }

@@ -34,7 +34,7 @@ impl DeniedLookup {
             Ok(reading) => reading
                 .data
                 .as_ref()
-                .is_some_and(|it| it.is_filtered() && it.is_empty()),
+                .is_some_and(|answer| answer.is_filtered() && answer.is_empty()),
             Err(error) => error.is_refusal(),
         };
         if is_denied {

@@ -166,7 +166,9 @@ impl Access {
                 return Ok(Arc::clone(&cached.authorizer));
             }
         }
-        let fallback = cached.filter(|_| is_extended).map(|it| it.authorizer);
+        let fallback = cached
+            .filter(|_| is_extended)
+            .map(|cached| cached.authorizer);
         match self.fetch(&caller, patience(how, fallback.is_some())).await {
             Err(error) if !error.is_refusal() => {}
             resolved => return resolved,
@@ -226,7 +228,7 @@ impl Access {
 fn remember(cache: &mut Cache, caller: &ApiCaller, cached: Cached) {
     cache.insert(caller.token.clone(), cached);
     if cache.len() > CACHED_MAX
-        && let Some((oldest, _)) = cache.iter().min_by_key(|(_, it)| it.fresh_until)
+        && let Some((oldest, _)) = cache.iter().min_by_key(|(_, cached)| cached.fresh_until)
     {
         let oldest = oldest.clone();
         cache.remove(&oldest);
@@ -269,7 +271,7 @@ impl AccessControl for Access {
         }
         let cache = lock(&self.cache);
         let cached = cache.get(&caller.token);
-        cached.is_some_and(|it| it.authorizer.is_expired(|| self.host.now_ms()))
+        cached.is_some_and(|cached| cached.authorizer.is_expired(|| self.host.now_ms()))
     }
 
     fn authorizer(&self, caller: ApiCaller, how: Resolution) -> BoxFuture<'_, Resolved> {

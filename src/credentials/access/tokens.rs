@@ -140,7 +140,9 @@ impl Tokens {
     /// Applies the servers' policy although no token is issued: a member that has lost its
     /// credentials must not open its API while it waits for new ones.
     pub(crate) fn guard_without_token(&self) {
-        let policy = lock(&self.layers).inherited.and_then(|it| it.policy);
+        let policy = lock(&self.layers)
+            .inherited
+            .and_then(|inherited| inherited.policy);
         self.inherited_policy.store(policy.map(Arc::new));
     }
 
@@ -267,10 +269,14 @@ impl Tokens {
         let inherited = layers.inherited;
         for (token, takes_issued) in [
             (&mut tokens.agent, true),
-            (&mut tokens.dns, inherited.is_none_or(|it| it.serves_dns)),
+            (
+                &mut tokens.dns,
+                inherited.is_none_or(|inherited| inherited.serves_dns),
+            ),
             (
                 &mut tokens.config_file,
-                inherited.is_none_or(|it| it.serves_files && !layers.are_rights_known),
+                inherited
+                    .is_none_or(|inherited| inherited.serves_files && !layers.are_rights_known),
             ),
         ] {
             if token.is_none() && takes_issued {

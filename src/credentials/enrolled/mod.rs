@@ -130,7 +130,7 @@ impl CredentialRenewer {
         let (inputs, tokens) = (&self.inputs, &self.inputs.tokens);
         let (known, token) = (self.inherited?, tokens.issued()?);
         let caller = ApiCaller::with_token(token.expose());
-        self.asked.take_if(|it| it.token != token);
+        self.asked.take_if(|asked| asked.token != token);
         let asked = self.asked.get_or_insert_with(|| Asked {
             token,
             at: Instant::now(),
@@ -228,11 +228,13 @@ impl CredentialRenewer {
         }
         let troubles = self.inputs.tls.troubles(self.trusted_at.elapsed());
         // If this agent refuses a server, a new join token may have the pin of its CA.
-        let has = |is: fn(&Fault) -> bool| !is_served && troubles.iter().any(|it| is(&it.fault));
-        let is_rejected = has(|it| matches!(it, Fault::Ours(_)));
+        let has = |is: fn(&Fault) -> bool| {
+            !is_served && troubles.iter().any(|trouble| is(&trouble.fault))
+        };
+        let is_rejected = has(|fault| matches!(fault, Fault::Ours(_)));
         let is_doubtful = self.is_outdated
             || is_rejected
-            || has(|it| matches!(it, Fault::Theirs(_)))
+            || has(|fault| matches!(fault, Fault::Theirs(_)))
             || self.inherited.is_some() && self.inputs.tokens.is_issued_refused();
         let Some(renewed) = self
             .inputs

@@ -43,11 +43,14 @@ impl Failures {
     /// because it may be the one that was missing.
     pub(super) fn backoff(&mut self, draft: &Draft) -> Option<(Instant, Readiness)> {
         let known = self.asked.len();
-        self.asked.extend(draft.ask.iter().map(|it| it.raft_id));
+        self.asked
+            .extend(draft.ask.iter().map(|server| server.raft_id));
         if self.asked.len() > known {
             (self.all, self.backoff) = (0, None);
         }
-        self.backoff.clone().filter(|it| Instant::now() < it.0)
+        self.backoff
+            .clone()
+            .filter(|(until, _)| Instant::now() < *until)
     }
 }
 

@@ -21,7 +21,9 @@ pub async fn run(
         let now = Arc::clone(&members.borrow_and_update());
         let status = raft.status();
         for (member, server) in alive_servers(&now) {
-            let listed = status.peer(server.raft_id).map(|it| it.peer.name.as_str());
+            let listed = status
+                .peer(server.raft_id)
+                .map(|entry| entry.peer.name.as_str());
             if holder(&now, server.raft_id, listed) == Some(member) {
                 raft.learn_address(server.raft_id, server.rpc_addr);
             }

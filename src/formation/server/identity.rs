@@ -134,7 +134,7 @@ impl Starting {
                 self.expect <= Some(1) && stored.voters() == BTreeSet::from([id]);
             // A configured node id is not on disk, except in the raft configuration.
             let listed = stored.peer(id).filter(|_| self.is_id_configured);
-            let listed = listed.map(|it| Owner::Node(it.peer.node_id));
+            let listed = listed.map(|entry| Owner::Node(entry.peer.node_id));
             found.owner = found.owner.or(listed);
         }
         Ok(found)

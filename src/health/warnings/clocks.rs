@@ -78,14 +78,16 @@ impl Clocks<'_> {
     async fn compare_with_voters(&self, status: &Status) -> Option<Warning> {
         status.peer(status.id)?;
         let others = || status.voters().filter(|voter| voter.id != status.id);
-        let asked = others().map(|it| self.ask_origin(it.peer.rpc_addr, |time| time.wall_ms));
+        let asked =
+            others().map(|server| self.ask_origin(server.peer.rpc_addr, |time| time.wall_ms));
         let origins = join_all(asked).await;
         self.clock.set_voters(origins.clone());
         let agreed = self.clock.origin(self.clock.now_ms());
         self.check_own_clock(agreed).or_else(|| {
             let mut known = others().zip(origins);
-            let (name, how) = known
-                .find_map(|(it, origin)| Some((&it.peer.name, difference(origin?, agreed)?)))?;
+            let (name, how) = known.find_map(|(server, origin)| {
+                Some((&server.peer.name, difference(origin?, agreed)?))
+            })?;
             let own = self.name;
             let line = format!("the clock of {name} is {how} that of {own}");
             Some(Warning::new(line, advice(&short_list([name, own]))))

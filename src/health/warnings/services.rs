@@ -131,7 +131,9 @@ fn is_served(service: &Service, node: IpAddr, own: &[IpAddr], sockets: &[SocketA
     };
     let is_here = ip == node || ip.is_loopback() || own.contains(&ip);
     let takes = |bound: IpAddr| bound == ip || (bound.is_unspecified() && is_here);
-    let mut on_port = sockets.iter().filter(|it| it.port() == service.port);
+    let mut on_port = sockets
+        .iter()
+        .filter(|socket| socket.port() == service.port);
     on_port.any(|socket| takes(socket.ip().to_canonical()))
 }
 

@@ -83,7 +83,7 @@ pub(super) fn dead(cluster: &Cluster) -> Option<Warning> {
     let dead: Vec<_> = status.voters().filter(has_failed).collect();
     let (first, voters) = (dead.first()?, status.voters().count());
     let (name, id) = (&first.peer.name, first.id);
-    let names = short_list(dead.iter().map(|it| &it.peer.name));
+    let names = short_list(dead.iter().map(|voter| &voter.peer.name));
     let spare = (voters - dead.len()).saturating_sub(voters / 2 + 1);
     Some(Warning::new(
         format!(
@@ -103,7 +103,7 @@ pub(super) fn conflict(cluster: &Cluster) -> Option<Warning> {
     let (status, members) = (cluster.raft()?.status(), cluster.gossip.servers());
     alive_servers(&members).find_map(|(member, role)| {
         let id = role.raft_id;
-        let listed = status.peer(id).map(|it| it.peer.name.as_str());
+        let listed = status.peer(id).map(|entry| entry.peer.name.as_str());
         let (copy, original) = (&member.info, &holder(&members, id, listed)?.info);
         (copy.node_id != original.node_id).then(|| {
             let (copy, original) = (&copy.name, &original.name);

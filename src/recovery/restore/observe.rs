@@ -188,7 +188,7 @@ impl<'a> Observer<'a> {
             member,
             peers,
             sources: self.stores.sources(),
-            addresses: Sources::parse(&settings).map_or_default(|it| it.addresses()),
+            addresses: Sources::parse(&settings).map_or_default(|sources| sources.addresses()),
             held,
             released,
             heard: BTreeSet::new(),

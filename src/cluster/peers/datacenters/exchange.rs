@@ -56,8 +56,8 @@ impl Datacenters {
         // A link reaches all servers, and one that lacks the hold would answer from an empty state.
         let unshared = predecessors
             .held()
-            .filter(|it| Some(*it) != *lock(&self.shared_hold));
-        replaces.retain(|it| Some(*it) != unshared);
+            .filter(|held| Some(*held) != *lock(&self.shared_hold));
+        replaces.retain(|replaced| Some(*replaced) != unshared);
         replaces.extend(*lock(&self.replaces));
         Claim {
             name: self.own.clone(),
@@ -84,7 +84,7 @@ impl Datacenters {
         match (self.inputs.gossip.keys(), proof) {
             (Some(keys), Some(proof)) => {
                 let decrypted = keys.decrypt(context, proof);
-                decrypted.is_ok_and(|it| it.text == nonce.to_be_bytes())
+                decrypted.is_ok_and(|decrypted| decrypted.text == nonce.to_be_bytes())
             }
             (keys, proof) => keys.is_none() && proof.is_none(),
         }
@@ -205,7 +205,7 @@ impl Datacenters {
         };
         let greeting = call::hello(hello).send(pool, to.addr, TIMEOUT).await;
         let greeting = greeting.map_err(Failure::Call)?;
-        let proves = |it: &Welcome| self.is_proof(ANSWERS, nonce, it.proof.as_deref());
+        let proves = |welcome: &Welcome| self.is_proof(ANSWERS, nonce, welcome.proof.as_deref());
         let has_key = greeting.outcome.as_ref().is_ok_and(proves);
         Ok((greeting, has_key))
     }
@@ -287,8 +287,8 @@ impl Datacenters {
                 Some(listing) => listing
                     .links
                     .into_iter()
-                    .filter(|it| it.silent_hours.is_none())
-                    .map(|it| it.name)
+                    .filter(|listed| listed.silent_hours.is_none())
+                    .map(|listed| listed.name)
                     .collect(),
                 None => known.take().map_or_default(|neighbour| neighbour.reaches),
             };
@@ -319,7 +319,10 @@ impl Datacenters {
         let mut met = self.meet(own, &mut to).await;
         // Each side may have one objection.
         for _ in 0..2 {
-            if met.as_ref().is_err_and(|it| self.overrule(own, it)) {
+            if met
+                .as_ref()
+                .is_err_and(|failure| self.overrule(own, failure))
+            {
                 met = self.meet(own, &mut to).await;
             }
         }
@@ -349,7 +352,7 @@ impl Datacenters {
                 true
             }
             Failure::Ours(claim, Rejection::Conflict(_)) => self.update(|table, _| {
-                let is_lost = |it: &Listed| it.name == claim.name && it.is_silent();
+                let is_lost = |listed: &Listed| listed.name == claim.name && listed.is_silent();
                 table.listed().iter().any(is_lost) && table.force_leave(&claim.name, "*")
             }),
             _ => false,

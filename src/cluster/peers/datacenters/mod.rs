@@ -249,7 +249,7 @@ impl Datacenters {
             let known = neighbours.asked.get(&member.info.node_id);
             known
                 .and_then(Option::as_ref)
-                .is_some_and(|it| it.reaches.contains(name))
+                .is_some_and(|neighbour| neighbour.reaches.contains(name))
         };
         let able = alive_servers(&members).filter(|(member, _)| reaches(member));
         able.map(|(_, role)| role.rpc_addr).choose(&mut rand::rng())
@@ -313,9 +313,12 @@ impl Datacenters {
             return left.map_err(|error| NodeError::NotFound(format!("agent: {error}")));
         }
         // The server may have died since its last probe.
-        let listed = self.listed().into_iter().filter(|it| it.name == name);
+        let listed = self
+            .listed()
+            .into_iter()
+            .filter(|listed| listed.name == name);
         let server = listed
-            .flat_map(|it| it.servers)
+            .flat_map(|listed| listed.servers)
             .find(|server| server.info.name.as_str().eq_ignore_ascii_case(node));
         if let Some(server) = server {
             let to = Contact {
@@ -327,7 +330,7 @@ impl Datacenters {
             Box::pin(self.probe(to)).await;
         }
         // Otherwise this server would forget the datacenter, and tell its clients that there is none.
-        let is_silent = |it: &Listed| it.name == name && it.is_silent();
+        let is_silent = |listed: &Listed| listed.name == name && listed.is_silent();
         if node != "*"
             && self.listed().iter().any(is_silent)
             && let Some(other) = self.detour(&name)
@@ -418,7 +421,9 @@ impl Datacenters {
             let to = Contact {
                 addr: member.info.server()?.rpc_addr,
                 name: Some(self.own.clone()),
-                digest: asked.and_then(Option::as_ref).map_or(0, |it| it.digest),
+                digest: asked
+                    .and_then(Option::as_ref)
+                    .map_or(0, |neighbour| neighbour.digest),
                 invites,
             };
             let is_due = asks_all || asked.is_none() || Some(at) == turn;
@@ -433,7 +438,7 @@ impl Datacenters {
             let troubles: Vec<ExchangeFailure> = table.troubles().into_iter().cloned().collect();
             (table.listed(), troubles)
         });
-        let names: BTreeSet<Datacenter> = listed.into_iter().map(|it| it.name).collect();
+        let names: BTreeSet<Datacenter> = listed.into_iter().map(|listed| listed.name).collect();
         for name in names.difference(before) {
             info!(target: "agent", datacenter = %name, "datacenter added");
         }
@@ -451,9 +456,17 @@ impl Datacenters {
 /// The warning with this code. It has the advice for each kind of trouble that it lists.
 fn warning(code: WarningCode, troubles: &[ExchangeFailure]) -> Option<Warning> {
     let (mut listed, mut advice) = (Vec::new(), Vec::new());
-    for (kind, _, text) in WARNINGS.into_iter().filter(|it| it.1 == code) {
-        listed.extend(troubles.iter().filter(|it| it.kind == kind));
-        advice.extend(troubles.iter().any(|it| it.kind == kind).then_some(text));
+    for (kind, _, text) in WARNINGS
+        .into_iter()
+        .filter(|(_, raised, _)| *raised == code)
+    {
+        listed.extend(troubles.iter().filter(|trouble| trouble.kind == kind));
+        advice.extend(
+            troubles
+                .iter()
+                .any(|trouble| trouble.kind == kind)
+                .then_some(text),
+        );
     }
     (!listed.is_empty()).then(|| Warning::new(short_list(listed), advice.join(" ")))
 }

@@ -138,7 +138,7 @@ impl std::fmt::Display for Source {
                 let mut words = text
                     .reveal()
                     .split(' ')
-                    .filter(|it| it.starts_with("provider="));
+                    .filter(|text| text.starts_with("provider="));
                 f.write_str(&redact(words.next().unwrap_or("provider=")))
             }
         }

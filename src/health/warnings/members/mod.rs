@@ -65,8 +65,8 @@ pub(super) async fn run(cluster: &Cluster, host: &dyn Host, warnings: &Warnings)
             WarningCode::RestartLoop,
             restarts.warning().filter(|_| leads),
         );
-        let alive = |id: &NodeId| members.get(*id).filter(|it| is_alive(it));
-        open.retain(|id, it| *id != own && (alive(id).is_some() || it.is_recent()));
+        let alive = |id: &NodeId| members.get(*id).filter(|member| is_alive(member));
+        open.retain(|id, attempts| *id != own && (alive(id).is_some() || attempts.is_recent()));
         let due: Vec<(NodeId, SocketAddr)> = open
             .iter()
             .filter(|(_, attempts)| attempts.is_due())
@@ -84,7 +84,7 @@ pub(super) async fn run(cluster: &Cluster, host: &dyn Host, warnings: &Warnings)
         }
         let unreachable = open
             .iter()
-            .filter(|(_, it)| it.failures > 1 && it.is_recent());
+            .filter(|(_, attempts)| attempts.failures > 1 && attempts.is_recent());
         let names = unreachable
             .filter_map(|(id, _)| members.get(*id))
             .map(|member| format!("{} at {}", member.info.name, member.info.gossip_addr));

@@ -79,7 +79,9 @@ fn met_in_gossip(
     let sources = formation.shown_sources();
     let is_listed = |addr: SocketAddr| {
         let mut refused = sources.iter().flat_map(|source| &source.refused);
-        refused.any(|it| it.reason == Reason::ClusterConflict && it.address == addr.to_string())
+        refused.any(|refusal| {
+            refusal.reason == Reason::ClusterConflict && refusal.address == addr.to_string()
+        })
     };
     let predecessors = cluster.membership.predecessors();
     // After each restore, the clients of the replaced cluster meet the servers before they follow. A join
@@ -92,7 +94,11 @@ fn met_in_gossip(
     let is_current = |seen: &&SeenConflict| {
         let addr = seen.conflict.theirs.addr;
         seen.conflict.kind == ConflictKind::Cluster
-            && seen.conflict.theirs.cluster.is_some_and(|it| it != ours)
+            && seen
+                .conflict
+                .theirs
+                .cluster
+                .is_some_and(|theirs| theirs != ours)
             && (seen.last_seen.elapsed() < FRESH || is_listed(addr))
             && !has_live_member_at(members, addr)
             && !will_follow(&seen.conflict.theirs)
@@ -102,7 +108,7 @@ fn met_in_gossip(
     let other = &seen
         .iter()
         .filter(is_current)
-        .min_by_key(|it| it.first_seen)?
+        .min_by_key(|seen| seen.first_seen)?
         .conflict
         .theirs;
     let theirs = other.cluster?;
@@ -250,8 +256,8 @@ pub(super) fn server_tls_mismatch(cluster: &Cluster, tls: &Tls) -> Option<Warnin
     let servers = cluster.gossip.servers();
     let failures = tls.troubles(TLS_FRESH);
     alive_servers(&servers).find_map(|(member, role)| {
-        let failure = failures.iter().find(|it| {
-            !it.is_caller && it.addr == role.rpc_addr && tls.is_mismatch(&it.fault)
+        let failure = failures.iter().find(|failure| {
+            !failure.is_caller && failure.addr == role.rpc_addr && tls.is_mismatch(&failure.fault)
         })?;
         let name = &member.info.name;
         Some(Warning::new(
