@@ -120,8 +120,10 @@ impl ServerPort {
     fn origin(&self, caller: &Caller, forwarded: Option<EcoString>) -> EcoString {
         let party = &caller.remote.party;
         let is_own = party.datacenter == self.datacenter;
-        let node = forwarded.filter(|_| caller.may_be_server || !is_own);
-        let node = node.unwrap_or_else(|| party.name.as_str().into());
+        let node = match forwarded {
+            Some(node) if caller.may_be_server || !is_own => node,
+            _ => party.name.as_str().into(),
+        };
         if is_own {
             return node;
         }

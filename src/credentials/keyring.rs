@@ -209,7 +209,8 @@ pub(crate) async fn drop_removed_keys(cluster: Cluster, settings: watch::Receive
         let fleet = cluster.clients_sharing_budget();
         sleep(REMOVAL_CHECK.at(fleet)).await;
         // An operator who changes the keys by reloads does so on one agent after the other.
-        if let Some(own) = before.filter(|_| settings.borrow().encrypt_accept.is_empty())
+        if let Some(own) = before
+            && settings.borrow().encrypt_accept.is_empty()
             && let Some(theirs) = Box::pin(keys_of_servers(&cluster)).await
             && theirs.is_part_of(&own)
             && cluster.gossip.keys() == Some(own)
@@ -224,8 +225,8 @@ pub(crate) async fn drop_removed_keys(cluster: Cluster, settings: watch::Receive
 /// The keys of this client's server, or those that a majority of the servers has without this one.
 async fn keys_of_servers(cluster: &Cluster) -> Option<Keys> {
     let keys_of = |offer: KeyOffer| {
-        gossip_keys::of_offer(&offer)
-            .filter(|_| gossip_keys::outranks(&offer, cluster.membership.cluster()))
+        let keys = gossip_keys::of_offer(&offer)?;
+        gossip_keys::outranks(&offer, cluster.membership.cluster()).then_some(keys)
     };
     if !cluster.is_server() {
         return keys_of(cluster.router.ask(call::gossip_keys()).await.ok()?);

@@ -48,7 +48,11 @@ impl AclMonitor {
         let issued = tokens.issued();
         let of_files = tokens.now().config_file.clone();
         let has_grant = issued.is_some() && (of_files.is_none() || of_files == issued);
-        let joiner = self.credentials.joiner.as_ref().filter(|_| has_grant);
+        let joiner = if has_grant {
+            self.credentials.joiner.as_ref()
+        } else {
+            None
+        };
         let mut ungranted = self.services.ungranted();
         if !ungranted.is_empty() {
             let caller = access.identify(&ApiCaller::of(TokenSetting::ConfigFile));
@@ -172,8 +176,10 @@ impl AclMonitor {
              reload. To limit what it sees, set `acl.tokens.dns` instead.",
             )));
         }
-        let joiner = self.credentials.joiner.as_ref().filter(|_| is_enrolled);
-        let grant = joiner.and_then(|joiner| joiner.grant_advice("dns = true", "-dns"));
+        let grant = match &self.credentials.joiner {
+            Some(joiner) if is_enrolled => joiner.grant_advice("dns = true", "-dns"),
+            _ => None,
+        };
         // A token that the operator has set wins over the grant.
         let is_set = tokens.now().dns.is_some() && tokens.now().dns != tokens.issued();
         let advice = match grant.as_deref() {

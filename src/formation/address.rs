@@ -68,7 +68,8 @@ pub fn prefix_of(ip: IpAddr) -> Option<u8> {
 /// The address that the agent has picked before, if it is a member of a cluster.
 pub fn kept(config: &Config) -> Option<LocalAddress> {
     let dir = config.data_dir.as_deref()?;
-    DataDir::peek(dir, RECORD).filter(|_| config.picks_address && is_member(dir))
+    let stored = DataDir::peek(dir, RECORD)?;
+    (config.picks_address && is_member(dir)).then_some(stored)
 }
 
 /// Stores the picked address. A member whose interface is missing still remembers that interface,

@@ -173,7 +173,9 @@ async fn fetch_keys(cluster: &Cluster, ports: Ports, evidence: &Evidence, has_mi
         return;
     }
     let mut known = known_servers(cluster, ports);
-    known.retain(|_, _| has_mismatch);
+    if !has_mismatch {
+        known.clear();
+    }
     let members = cluster.gossip.members();
     let is_alive =
         |addr: &SocketAddr| alive(&members).any(|member| member.info.gossip_addr == *addr);

@@ -278,7 +278,11 @@ impl Successions {
             let addr = member.info.server()?.rpc_addr;
             let offer = call::predecessors().send(self.cluster.router.pool(), addr, TIMEOUT);
             let offer = offer.await.ok()?;
-            offer.cluster.filter(|_| offer.has_leader)
+            if offer.has_leader {
+                offer.cluster
+            } else {
+                None
+            }
         });
         join_all(asked).await.into_iter().flatten().collect()
     }

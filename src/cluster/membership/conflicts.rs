@@ -158,7 +158,10 @@ pub fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Readiness> {
     let members = gossip.roster();
     let is_of_it = |member: &Member| member.info.cluster == Some(cluster);
     let refused = latest(gossip, FRESH, |seen| is_identity_conflict(&seen.conflict));
-    refused.filter(|_| !members.iter().any(is_of_it))
+    if members.iter().any(is_of_it) {
+        return None;
+    }
+    refused
 }
 
 /// Reports that this agent cannot choose a cluster to join, because it has met members of two

@@ -96,7 +96,10 @@ impl Evidence {
     /// A provider that lacks this agent's machine, which may also be listed as one that is starting.
     pub fn unlisted_by(&self, own: &Announcement) -> Option<String> {
         let is_listed = self.awaited.values().any(|machine| machine.runs(own));
-        self.provider_lacking_self.clone().filter(|_| !is_listed)
+        if is_listed {
+            return None;
+        }
+        self.provider_lacking_self.clone()
     }
 
     /// The awaited machines whose agents are unknown, each with what its provider says about it.

@@ -55,7 +55,7 @@ pub async fn open(
     let secret = config.secret.content.as_ref();
     let fetches_keys = secret.is_some();
     let moves_to_secret = fetches_keys && configured.is_some();
-    let first = secret.filter(|_| configured.is_none());
+    let first = if configured.is_none() { secret } else { None };
     let first = first.map(|secret| Key::new(&secret.active.gossip_key_bytes()));
     let first = first.transpose()?;
     let opening = dir.work(move |dir| {
@@ -77,11 +77,11 @@ pub async fn open(
             keys = adopt(dir, &mut keyring)?.or(keys);
         }
         // The members have this key and not the file's, so it has to outlast `encrypt`.
-        if let Some(keys) = keys.as_ref().filter(|_| moves_to_secret) {
+        if moves_to_secret && let Some(keys) = &keys {
             keyring.store(keys).map_err(StartError::Keyring)?;
         }
         // The secret file has only the key to begin with. Later the keyring counts.
-        if let Some(first) = first.filter(|_| is_new || keys.is_none()) {
+        if let Some(first) = first && (is_new || keys.is_none()) {
             if has_file && !is_new {
                 warn!(target: "agent", key = %first.fingerprint(),
                     "no gossip key is stored, using the secret file's; members with another cannot join");

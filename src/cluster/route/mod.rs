@@ -277,7 +277,8 @@ impl Router {
         }
         // The leader of a replaced cluster may not know that yet, and would acknowledge writes.
         let may_forward = !(local.backups.state().is_fenced && request.row().class == Class::Data);
-        match local.leader().filter(|_| may_forward) {
+        let leader = if may_forward { local.leader() } else { None };
+        match leader {
             Some(leader) => {
                 Box::pin(self.ask_leader(local, leader, caller, request, deadline)).await
             }

@@ -58,7 +58,9 @@ impl Router {
             Some((wan, clusters, Ok(to), name)) => (wan, clusters, to, name),
             Some((wan, _, Err(cause), name)) => {
                 let text = format!("Remote DC has no server currently reachable: {cause}");
-                if let Some(via) = wan.detour(&name).filter(|_| !caller.is_detour) {
+                if let Some(via) = wan.detour(&name)
+                    && !caller.is_detour
+                {
                     let detour = self.attempt_detour(via, &text, caller, request, deadline);
                     return Box::pin(detour).await;
                 }

@@ -166,9 +166,11 @@ impl Access {
                 return Ok(Arc::clone(&cached.authorizer));
             }
         }
-        let fallback = cached
-            .filter(|_| is_extended)
-            .map(|cached| cached.authorizer);
+        let fallback = if is_extended {
+            cached.map(|cached| cached.authorizer)
+        } else {
+            None
+        };
         match self.fetch(&caller, patience(how, fallback.is_some())).await {
             Err(error) if !error.is_refusal() => {}
             resolved => return resolved,

@@ -290,9 +290,12 @@ impl CredentialRenewer {
     async fn take_name(&mut self) {
         let (inputs, now) = (&self.inputs, Instant::now());
         let offered = self.inputs.joiner.offered_name();
-        let Some(name) = offered.filter(|_| inputs.config.enrolment.secure_join.takes_name) else {
-            self.rename_at = None;
-            return;
+        let name = match offered {
+            Some(name) if inputs.config.enrolment.secure_join.takes_name => name,
+            _ => {
+                self.rename_at = None;
+                return;
+            }
         };
         let at = self.rename_at.get_or_insert_with(|| {
             if inputs.config.node_name == self.host || !self.inputs.joiner.stored.awaits_keys() {

@@ -97,7 +97,10 @@ pub fn record(dir: &DataDir, file: &ClusterSecret) -> Result<(), String> {
 
 /// Says why the server on this data directory would refuse `file`, in words that follow its name.
 pub fn refusal_of_secret(data_dir: &Path, file: &ClusterSecret) -> Option<&'static str> {
-    let history: History = DataDir::peek(data_dir, RECORD).filter(|_| is_member(data_dir))?;
+    let history: History = DataDir::peek(data_dir, RECORD)?;
+    if !is_member(data_dir) {
+        return None;
+    }
     history.step_with(file).err()
 }
 

@@ -76,9 +76,9 @@ impl Source {
             }
             let file = bytes.clone().and_then(|bytes| ClusterSecret::parse(&bytes));
             let taken = take(&rotation.cluster, &rotation.secret, file).await;
-            self.accepted = bytes.ok().filter(|_| taken.is_ok());
+            self.accepted = if taken.is_ok() { bytes.ok() } else { None };
             taken
-        } else if let Some(content) = config.secret.content.clone().filter(|_| is_reloaded) {
+        } else if is_reloaded && let Some(content) = config.secret.content.clone() {
             take(&rotation.cluster, &rotation.secret, Ok(content)).await
         } else if !config.secret.command.0.is_empty()
             && (is_reloaded || self.is_due(&rotation.secret.tls, operator_waits))

@@ -61,7 +61,7 @@ impl LedgerStore {
         }
         let published = Published {
             ledger: watch::Sender::new(ledger.clone()),
-            sender: watch::Sender::new(sender(&ledger).filter(|_| !is_held)),
+            sender: watch::Sender::new(if is_held { None } else { sender(&ledger) }),
             failure: watch::Sender::new(None),
             sync_times: dir.sync_times().clone(),
         };
@@ -157,9 +157,10 @@ impl LedgerStore {
 
     /// Takes this member out of raft, also after a restart, or with `false` lets it take part again.
     pub async fn set_held(&mut self, is_held: bool) -> Result<(), DataDirError> {
-        match self.ledger.cluster().filter(|_| is_held) {
-            Some(cluster) => self.store(HELD, cluster).await?,
-            None => self.dir.work(|dir| dir.remove(HELD)).await?,
+        if is_held && let Some(cluster) = self.ledger.cluster() {
+            self.store(HELD, cluster).await?;
+        } else {
+            self.dir.work(|dir| dir.remove(HELD)).await?;
         }
         self.is_held = is_held;
         self.publish_sender();
@@ -167,7 +168,11 @@ impl LedgerStore {
     }
 
     fn publish_sender(&self) {
-        let sender = sender(&self.ledger).filter(|_| !self.is_held);
+        let sender = if self.is_held {
+            None
+        } else {
+            sender(&self.ledger)
+        };
         self.published.sender.send_replace(sender);
     }
 }

@@ -52,7 +52,10 @@ impl StoredAddresses {
     /// Returns the time at which to write the changed addresses to disk, or `None` if no write is
     /// pending.
     pub(super) fn due_at(&self) -> Option<Instant> {
-        Some(self.tried_at.filter(|_| self.is_stale)? + WRITE_INTERVAL)
+        if !self.is_stale {
+            return None;
+        }
+        Some(self.tried_at? + WRITE_INTERVAL)
     }
 
     /// Whether the stored addresses are outdated and `WRITE_INTERVAL` allows another write.

@@ -57,11 +57,10 @@ impl Sources {
     /// Adds `auto_config.server_addresses`, without their ports: those are not for gossip.
     fn with_servers(mut self, config: &Config) -> Result<Self, SourceError> {
         let settings = &config.enrolment.auto_config;
-        for text in settings
-            .server_addresses
-            .iter()
-            .filter(|_| settings.enabled)
-        {
+        if !settings.enabled {
+            return Ok(self);
+        }
+        for text in settings.server_addresses.iter() {
             let address = text.parse::<Address>().ok();
             let host = address.as_ref().map_or(text, Address::host);
             let source = parse(config, "auto_config.server_addresses", host)?;
@@ -88,8 +87,11 @@ impl Sources {
         }
         // A reload accepts only entries that can be parsed.
         let mut sources = Self::parse(now).ok()?;
-        let stored = self.entries.first().filter(|_| self.is_stored(SourceId(0)));
-        sources.entries.splice(..0, stored.cloned());
+        if let Some(stored) = self.entries.first()
+            && self.is_stored(SourceId(0))
+        {
+            sources.entries.insert(0, stored.clone());
+        }
         Some(sources)
     }
 
@@ -175,7 +177,7 @@ impl Sources {
             .filter_map(|(id, source)| Some((id, source.provider_lists_self()?)))
             .collect();
         let is_listed = providers.iter().any(|(_, lists_self)| *lists_self);
-        let lacking = providers.first().filter(|_| !is_listed);
+        let lacking = if is_listed { None } else { providers.first() };
         let mut evidence = Evidence {
             provider_lacking_self: lacking.map(|(id, _)| self.name(*id)),
             has_provider: self.queries().next().is_some(),

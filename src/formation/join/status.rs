@@ -55,7 +55,10 @@ pub struct SourceStatus {
 pub fn provider_lacking_self(statuses: &[SourceStatus]) -> Option<&str> {
     let providers = || statuses.iter().filter(|status| status.lacks_self.is_some());
     let is_missing = providers().all(|status| status.lacks_self == Some(true));
-    let first = providers().next().filter(|_| is_missing)?;
+    if !is_missing {
+        return None;
+    }
+    let first = providers().next()?;
     Some(&first.name)
 }
 
@@ -105,7 +108,11 @@ impl SourceStatus {
             error: self.failure.map_or_default(|_| self.error.clone()),
             refused: self.last_join.refused.clone(),
             failed_ago: self.failure.and(self.failed_at).map(|at| at.elapsed()),
-            next_in: self.next_at.filter(|_| is_waiting).map(until),
+            next_in: if is_waiting {
+                self.next_at.map(until)
+            } else {
+                None
+            },
             listing: self
                 .listing
                 .clone()
@@ -120,7 +127,7 @@ impl SourceStatus {
             source.failure,
             None | Some(Reason::OnlySelf | Reason::DiscoveryGaps)
         );
-        if let Some(gap) = gap.filter(|_| is_worst) {
+        if is_worst && let Some(gap) = gap {
             source.failure = Some(Reason::DiscoveryGaps);
             source.error = format!("{}: {}", gap.part, gap.error);
         }
@@ -135,7 +142,9 @@ impl SourceStatus {
             gaps: listed.gaps.into_iter().take(GAPS_SHOWN).collect(),
             addresses: shown.map(ToString::to_string).collect(),
         };
-        if let Some(why) = listed.why_empty.filter(|_| listing.count == 0) {
+        if listing.count == 0
+            && let Some(why) = listed.why_empty
+        {
             self.error = why;
         }
         self.listing = Some((listing, Instant::now()));

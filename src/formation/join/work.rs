@@ -132,9 +132,9 @@ pub(super) async fn join(
         }),
         ..JoinOutcome::default()
     };
-    let event = match refusal(&report).filter(|_| skipped.is_empty()) {
-        Some(reason) => join_failed(token, reason),
-        None => Event::Joined {
+    let event = match refusal(&report) {
+        Some(reason) if skipped.is_empty() => join_failed(token, reason),
+        _ => Event::Joined {
             token,
             reached: report
                 .contacted
@@ -160,8 +160,9 @@ pub(crate) async fn enrol_and_join(
     targets: &[SocketAddr],
     needs_one: bool,
 ) -> Result<JoinReport, JoinFailure> {
-    let Some(joiner) = joiner.filter(|_| !targets.is_empty()) else {
-        return Ok(contact(gossip, targets, needs_one).await);
+    let joiner = match joiner {
+        Some(joiner) if !targets.is_empty() => joiner,
+        _ => return Ok(contact(gossip, targets, needs_one).await),
     };
     Box::pin(joiner.before_join(targets)).await?;
     let report = contact(gossip, targets, needs_one).await;

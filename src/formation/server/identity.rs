@@ -125,17 +125,20 @@ impl Starting {
         };
         // Reading the log takes as long as starting raft, so do it only if the owner is in doubt.
         let in_doubt = found.log == Log::Used && found.owner != Some(Owner::Node(self.node_id));
-        let path = dir.location().filter(|_| in_doubt);
-        if let Some(Ok(stored)) = path.map(|path| offline::look(path, id)) {
+        if in_doubt
+            && let Some(path) = dir.location()
+            && let Ok(stored) = offline::look(path, id)
+        {
             if stored.last.is_none() && stored.term == 0 {
                 found.log = Log::Empty;
             }
             found.is_whole_cluster =
                 self.expect <= Some(1) && stored.voters() == BTreeSet::from([id]);
             // A configured node id is not on disk, except in the raft configuration.
-            let listed = stored.peer(id).filter(|_| self.is_id_configured);
-            let listed = listed.map(|entry| Owner::Node(entry.peer.node_id));
-            found.owner = found.owner.or(listed);
+            if self.is_id_configured {
+                let listed = stored.peer(id).map(|entry| Owner::Node(entry.peer.node_id));
+                found.owner = found.owner.or(listed);
+            }
         }
         Ok(found)
     }
@@ -148,7 +151,11 @@ impl Starting {
 fn renew(dir: &DataDir, ledger: &Ledger) -> Result<RaftId, DataDirError> {
     if *ledger.seat() != LedgerState::Blank {
         let has_met_others = !dir.peers()?.is_empty();
-        let cluster = ledger.cluster().filter(|_| has_met_others);
+        let cluster = if has_met_others {
+            ledger.cluster()
+        } else {
+            None
+        };
         let heard = cluster.and_then(|cluster| Ledger::default().with_heard(cluster));
         dir.remove(CLUSTER)?;
         dir.remove(EMPTY_LOG_MARKER)?;

@@ -71,7 +71,10 @@ impl Clocks<'_> {
             .send(self.cluster.router.pool(), server, TIMEOUT)
             .await;
         // If this process was paused meanwhile, the answer is old.
-        let time = time.ok().filter(|_| asked.elapsed() < PROBE_INTERVAL)?;
+        if asked.elapsed() >= PROBE_INTERVAL {
+            return None;
+        }
+        let time = time.ok()?;
         Some(self.clock.origin(of(time)))
     }
 

@@ -97,7 +97,7 @@ fn measure(dir: &Path) -> io::Result<Option<Warning>> {
     let warning = nearly_full(dir, free, sizes.max().unwrap_or(0))
         .or_else(|| few_inodes(dir, disk.f_favail, disk.f_files));
     // Some network file systems report no sizes.
-    Ok(warning.filter(|_| disk.f_blocks > 0))
+    Ok(if disk.f_blocks > 0 { warning } else { None })
 }
 
 /// File systems that create inodes as they need them, such as Btrfs, report a total of zero.

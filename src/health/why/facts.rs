@@ -80,7 +80,11 @@ impl Gatherer {
                 .cluster
                 .peers
                 .table(|table, now| table.not_calling(now).into_iter().collect()),
-            cut_off: cut_off(&observed.cluster).filter(|_| !is_led),
+            cut_off: if is_led {
+                None
+            } else {
+                cut_off(&observed.cluster)
+            },
             leader_unreached: observed
                 .cluster
                 .peers
@@ -154,7 +158,9 @@ impl Gatherer {
             self.key_mismatches = total;
             self.key_mismatch_at = Some(Instant::now());
         }
-        self.key_mismatch_at.take_if(|_| !is_alone);
+        if !is_alone {
+            self.key_mismatch_at = None;
+        }
         self.key_mismatch_at
             .is_some_and(|at| at.elapsed() < KEY_MISMATCH_TTL)
     }

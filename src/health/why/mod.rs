@@ -72,7 +72,9 @@ impl ReadinessLoop {
             let stall = facts.stall_warning();
             warnings.set(WarningCode::ReplicationStalled, stall);
             let is_ready = diagnosis.readiness.reason == Reason::Ready;
-            arrival.take_if(|_| is_ready);
+            if is_ready {
+                arrival = None;
+            }
             self.why
                 .publish(diagnosis, facts.cluster.is_some(), self.host.now_ms());
             tokio::select! {

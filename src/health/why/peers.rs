@@ -55,12 +55,12 @@ pub(crate) async fn of_servers(cluster: &Cluster, why: &Why) -> Vec<ServerWord> 
     peers.probe(probes).await;
     let reasons = members.iter().filter_map(|member| {
         let server = member.info.server()?;
-        let readiness = match own.clone().filter(|_| member.info.node_id == own_id) {
-            Some(own) => Ok(own),
-            None if member.status == MemberStatus::Alive => {
+        let readiness = match &own {
+            Some(own) if member.info.node_id == own_id => Ok(own.clone()),
+            _ if member.status == MemberStatus::Alive => {
                 peers.table(|table, _| table.reason(server.raft_id))
             }
-            None => Err(format!(
+            _ => Err(format!(
                 "not queried: its gossip status is {}",
                 member.status.as_str()
             )),

@@ -51,7 +51,11 @@ impl ServerRecovery {
             return;
         };
         let deadline = Instant::now() + BACKUP_TIMEOUT;
-        let quorum_age = before.last_contact.filter(|_| before.is_leader());
+        let quorum_age = if before.is_leader() {
+            before.last_contact
+        } else {
+            None
+        };
         let storing = async {
             let stopped = Stopped {
                 recovery: self,
@@ -177,8 +181,10 @@ impl Stopped<'_> {
 
     /// Only a restore at bootstrap reads the note. A disk that may be a copy must not speak for its original.
     async fn note_stop(&self, backup: Option<Position>) -> Result<(), BucketError> {
-        let is_needed = !self.recovery.backups.may_be_replaced();
-        let Some((index, term)) = self.last_entry.filter(|_| is_needed) else {
+        if self.recovery.backups.may_be_replaced() {
+            return Ok(());
+        }
+        let Some((index, term)) = self.last_entry else {
             return Ok(());
         };
         let stop = Stop {

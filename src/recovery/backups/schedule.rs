@@ -191,7 +191,11 @@ impl Schedule<'_> {
         if let Some(undone) = undone {
             note_revert(&bucket, undone.name, self.at == 0).await?;
         }
-        let usable = backups.last().copied().filter(|_| undone.is_none());
+        let usable = if undone.is_none() {
+            backups.last().copied()
+        } else {
+            None
+        };
         let kept = self.keep(&bucket, usable, &upload, is_due || is_confirmed);
         let kept = kept.await.unwrap_or_else(|error| {
             warn!(target: "agent.backup", %error, "the newest backup cannot be used; taking another");
@@ -206,8 +210,9 @@ impl Schedule<'_> {
             backups.push(name);
             let (took, interval) = (began.elapsed(), stores.config.interval);
             let replaced = self.revocations.note_backup(name, is_extra, took, interval);
-            let replaced = replaced.filter(|_| stores.config.retain > 0);
-            self.pruner.unverified.extend(replaced);
+            if stores.config.retain > 0 {
+                self.pruner.unverified.extend(replaced);
+            }
             Saved::new(&bucket, name, bytes, None)
         };
         if saved.age.is_some() {
@@ -290,7 +295,7 @@ impl Schedule<'_> {
             return Ok(None);
         }
         let bytes = bucket.verify(name, &stores.keys()).await?;
-        let age = age.filter(|_| !is_current);
+        let age = if is_current { None } else { age };
         Ok(Some(Saved::new(bucket, name, bytes, age)))
     }
 }

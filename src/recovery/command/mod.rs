@@ -165,8 +165,9 @@ impl ServerRecovery {
     }
 
     async fn tell(&self, (to, addr): Recipient, step: SurvivorStep) -> Result<(), NodeError> {
-        let Some(addr) = addr.filter(|_| to != self.raft.status().id) else {
-            return self.take_survivor_step(to, step).await;
+        let addr = match addr {
+            Some(addr) if to != self.raft.status().id => addr,
+            _ => return self.take_survivor_step(to, step).await,
         };
         let pool = self.cluster.router.pool();
         let told = call::survivor_step(to, step).send(pool, addr, survey::ANSWER_TIMEOUT);

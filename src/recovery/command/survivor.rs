@@ -106,8 +106,9 @@ impl ServerRecovery {
             SurvivorStep::Continue(later) => {
                 let status = raft.status();
                 let may_continue = self.dir.path().is_some() && self.bootstrap.is_held();
-                let Some(own) = status.peer(to).filter(|_| may_continue) else {
-                    return invalid("this server is not held, or has no data directory");
+                let own = match status.peer(to) {
+                    Some(own) if may_continue => own,
+                    _ => return invalid("this server is not held, or has no data directory"),
                 };
                 let last = status.last_log.or(status.snapshot);
                 let mut intent = Intent::alone(cluster, to, own.peer.clone(), last);

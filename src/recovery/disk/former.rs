@@ -21,7 +21,8 @@ pub(crate) fn find(dir: &DataDir, clusters: &BTreeSet<ClusterId>) -> Option<Stri
         let has_data = name.starts_with("former-") && folder.join(RAFT).is_dir();
         (has_data && clusters.contains(&cluster)).then(|| name.to_owned())
     });
-    folders.next().filter(|_| folders.next().is_none())
+    let first = folders.next()?;
+    folders.next().is_none().then_some(first)
 }
 
 pub(crate) fn take_back_at_start(dir: &DataDir, folder: &str) -> Result<(), DataDirError> {

@@ -78,7 +78,7 @@ impl Intent {
                 from: self.from,
                 to: self.to,
                 // Several survivors still have to agree on the end of the log.
-                last: last.filter(|_| self.upto == Upto::Last),
+                last: if self.upto == Upto::Last { last } else { None },
                 at_ms: now_ms,
             };
             dir.store(CONTINUATION, &continuation)?;

@@ -37,8 +37,11 @@ impl Stopped {
         // index 0 counts too, because a leader wrote it and may have acknowledged it to a client.
         let has_been_led = stored.last.is_some_and(|(index, _term)| index > 0);
         let was_formed = ledger.cluster().is_some() || stored.committed.is_some() || has_been_led;
-        let cluster = ledger.raft_cluster();
-        let cluster = cluster.filter(|_| was_formed && stored.last.is_some());
+        let cluster = if was_formed && stored.last.is_some() {
+            ledger.raft_cluster()
+        } else {
+            None
+        };
         Ok(Self {
             raft_id,
             cluster: cluster.ok_or_else(|| RecoverError::NoCluster { dir: path.into() })?,

@@ -351,14 +351,16 @@ impl Successor<'_> {
         };
         // Another leader may have restored during the download. From here on, only one upload can end.
         write(RestoreStep::Begin).await?;
-        let local = self.recovery.cluster.router.local();
-        let Some(local) = local.filter(|_| self.recovery.backups.awaits_restore(self.raft)) else {
-            return write(RestoreStep::Abort).await;
+        let local = match self.recovery.cluster.router.local() {
+            Some(local) if self.recovery.backups.awaits_restore(self.raft) => local,
+            _ => return write(RestoreStep::Abort).await,
         };
         // A restore keeps the cluster's own limits and join tokens, so this cluster gets them first.
+        let mut commands: Vec<_> = state.commands_for_limits().collect();
         // After a loss of writes, a token may have been spent or deleted.
-        let tokens = state.commands_for_join_tokens().filter(|_| is_complete);
-        let commands: Vec<_> = state.commands_for_limits().chain(tokens).collect();
+        if is_complete {
+            commands.extend(state.commands_for_join_tokens());
+        }
         for command in commands {
             let written = self.raft.write(command).await;
             written.map_err(|error| error.to_string())?;

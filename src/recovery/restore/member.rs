@@ -111,7 +111,8 @@ impl<'a> Watcher<'a> {
         } else {
             Ok(Outcome::Wait)
         };
-        backups.note(warnings, None, done.as_ref().err().filter(|_| is_leader));
+        let error = if is_leader { done.as_ref().err() } else { None };
+        backups.note(warnings, None, error);
         if is_leader && backups.has_failed() {
             Box::pin(hand_over_for_store(
                 &self.recovery.cluster,
@@ -258,7 +259,11 @@ impl<'a> Watcher<'a> {
         let ServerRecovery {
             backups, warnings, ..
         } = self.recovery;
-        let found = found.filter(|_| !backups.may_be_replaced());
+        let found = if backups.may_be_replaced() {
+            None
+        } else {
+            found
+        };
         let replaced = found.filter(|(_, cause)| *cause == Some(&Cause::Replaced));
         warnings.set(
             WarningCode::ClusterReplaced,
@@ -269,11 +274,13 @@ impl<'a> Watcher<'a> {
             found.and_then(|(advice, _)| advice.fork()),
         );
         let is_taking_over = matches!(found, Some((_, Some(Cause::Confirming))));
-        let found = found.filter(|_| backups.obeys_store && replaced.is_none() && !is_taking_over);
-        let obstacle = found.and_then(|(advice, _)| {
+        let may_restore = backups.obeys_store && replaced.is_none() && !is_taking_over;
+        let obstacle = if may_restore && let Some((advice, _)) = found {
             let in_store = advice.obstacle_to_restore(is_exclusive);
             in_store.or_else(|| lock(&backups.forecast).clone())
-        });
+        } else {
+            None
+        };
         warnings.set(WarningCode::RestoreNeedsOperator, obstacle);
     }
 

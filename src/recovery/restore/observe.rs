@@ -281,7 +281,8 @@ impl Challenges {
             return Answer::Pending;
         };
         if number.is_none() && self.awaited.is_some() {
-            self.objectors = self.awaited.take().filter(|_| !manifest.is_lost());
+            let awaited = self.awaited.take();
+            self.objectors = if manifest.is_lost() { None } else { awaited };
         }
         if self.objectors.as_ref() == Some(&manifest.servers) && manifest.order().is_none() {
             Answer::Objection

@@ -182,7 +182,11 @@ impl Datacenters {
         let digest = hasher.finish();
         Ok(Welcome {
             claim: self.claim(own),
-            proof: self.prove(ANSWERS, hello.nonce).filter(|_| has_key),
+            proof: if has_key {
+                self.prove(ANSWERS, hello.nonce)
+            } else {
+                None
+            },
             digest,
             listing: (digest != hello.digest).then_some(listing),
         })
@@ -281,7 +285,9 @@ impl Datacenters {
         let is_closed = matches!(met, Err(Failure::Theirs(_, Rejection::Closed)));
         neighbours.has_answer |= met.is_ok() || is_closed;
         let known = neighbours.asked.entry(id).or_default();
-        known.take_if(|_| is_closed);
+        if is_closed {
+            *known = None;
+        }
         if let Ok((_, welcome)) = met {
             let reaches = match welcome.listing {
                 Some(listing) => listing

@@ -148,7 +148,11 @@ impl Datacenters {
     ) -> Result<Arc<Self>, DataDirError> {
         let stored = inputs.dir.work(|dir| dir.load::<Stored>(RECORD)).await?;
         let is_closed = config.wan.port.is_none();
-        let stored = stored.filter(|_| !is_closed).unwrap_or_default();
+        let stored = if is_closed {
+            Stored::default()
+        } else {
+            stored.unwrap_or_default()
+        };
         let times = (config.wan.retry_interval, config.wan.reconnect_timeout);
         let own = config.datacenter.clone();
         let table = Table::new(own.clone(), &stored, times, rand::random::<u16>().into());

@@ -48,7 +48,9 @@ impl BootstrapDriver {
         let mut rest = unanswered - &own;
         rest.retain(|addr| !addr.ip().is_loopback());
         let mut others = other_server_ports(&self.deps.gossip, |_| true);
-        others.retain(|_| !rest.is_empty());
+        if rest.is_empty() {
+            others.clear();
+        }
         let ask = |to| call::own_addresses(rest.clone()).send(&self.deps.pool, to, ASK_DEADLINE);
         let asking: Vec<_> = others.into_iter().map(ask).collect();
         let of_others = join_all(asking).await.into_iter().flatten().collect();

@@ -77,7 +77,11 @@ impl WanLookup {
                 Ok(listed) => {
                     files.note(id, &listed.hosts);
                     self.offer(id, &listed);
-                    listed.why_empty.filter(|_| listed.addresses.is_empty())
+                    if listed.addresses.is_empty() {
+                        listed.why_empty
+                    } else {
+                        None
+                    }
                 }
                 Err(unresolved) => Some(unresolved.reason),
             };

@@ -61,9 +61,11 @@ pub(super) async fn run(cluster: &Cluster, host: &dyn Host, warnings: &Warnings)
         }
         // Every server counts, so that a new leader knows the loop too.
         let leads = cluster.raft_view.borrow().is_leader;
+        // This also forgets old starts, so followers call it too.
+        let restart_loop = restarts.warning();
         warnings.set(
             WarningCode::RestartLoop,
-            restarts.warning().filter(|_| leads),
+            if leads { restart_loop } else { None },
         );
         let alive = |id: &NodeId| members.get(*id).filter(|member| is_alive(member));
         open.retain(|id, attempts| *id != own && (alive(id).is_some() || attempts.is_recent()));
@@ -77,7 +79,9 @@ pub(super) async fn run(cluster: &Cluster, host: &dyn Host, warnings: &Warnings)
             (id, matches!(connected, Ok(Ok(_))))
         });
         for (id, is_reached) in attempts.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
-            if let Some(before) = open.remove(&id).filter(|_| !is_reached) {
+            if let Some(before) = open.remove(&id)
+                && !is_reached
+            {
                 let (failures, last) = (before.failures.saturating_add(1), Some(Instant::now()));
                 open.insert(id, Attempts { failures, last });
             }

@@ -29,8 +29,10 @@ const TWO_CLUSTERS: &str =
 /// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
 pub(super) fn held_clients(cluster: &Cluster, recovery: &RecoveryStatus) -> Option<Warning> {
     cluster.local()?;
-    let old = cluster.membership.predecessors().held();
-    let old = old.filter(|_| !recovery.state.is_successor)?;
+    let old = cluster.membership.predecessors().held()?;
+    if recovery.state.is_successor {
+        return None;
+    }
     Some(Warning::new(
         format!("the clients of cluster {old}, and other datacenters, cannot use this cluster yet"),
         format!("If the file's restore has failed, repeat `{RECOVER} -from=FILE` here."),
@@ -75,7 +77,10 @@ fn met_in_gossip(
     members: &Roster,
 ) -> Option<Warning> {
     // `restore-waiting` has the advice for a disk that may be outdated.
-    let ours = own.cluster.filter(|_| !recovery.state.may_be_replaced())?;
+    if recovery.state.may_be_replaced() {
+        return None;
+    }
+    let ours = own.cluster?;
     let sources = formation.shown_sources();
     let is_listed = |addr: SocketAddr| {
         let mut refused = sources.iter().flat_map(|source| &source.refused);
@@ -315,8 +320,8 @@ pub(super) fn lacking_ca(cluster: &Cluster, tls: &Tls) -> Option<Warning> {
         "The rotation waits for these nodes. They get the CA once the leader has it; if they \
          do not, `quorate info -why` on them says why. `quorate secure-join status` also \
          shows the nodes that do not run.",
-    );
-    warning.filter(|_| other_secret_file(cluster, tls).is_none())
+    )?;
+    other_secret_file(cluster, tls).is_none().then_some(warning)
 }
 
 pub(super) fn expiring(

@@ -74,7 +74,9 @@ impl Reporter {
             // Only a server knows the leader. A new one learns a client's report when that is repeated.
             let current = Some((report.clone(), self.cluster.raft_view.borrow().leader));
             let is_cut_off = !self.cluster.is_server() && is_stuck && report.is_cut_off();
-            cut_off.take_if(|_| !is_cut_off);
+            if !is_cut_off {
+                cut_off = None;
+            }
             if current == delivered && Instant::now() < repeat_at {
                 continue;
             }
@@ -99,7 +101,10 @@ async fn send(cluster: &Cluster, report: NodeReport) -> bool {
         }
     };
     let preferred = cluster.peers.table(|table, _| table.servers().next());
-    let Some(server) = preferred.filter(|_| is_worth_trying) else {
+    if !is_worth_trying {
+        return false;
+    }
+    let Some(server) = preferred else {
         return false;
     };
     let call = call::report(report.bounded());

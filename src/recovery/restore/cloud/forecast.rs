@@ -34,10 +34,14 @@ pub(crate) async fn forecast(recovery: &ServerRecovery, inputs: &RestoreInputs, 
     loop {
         sleep(READ_INTERVAL).await;
         let manifest = lock(&backups.manifest).clone();
-        let Some(manifest) = manifest.filter(|_| raft.status().is_leader()) else {
-            (silent_since, failing_since) = (BTreeMap::new(), None);
-            *lock(&backups.forecast) = None;
-            continue;
+        let manifest = match manifest {
+            Some(manifest) if raft.status().is_leader() => manifest,
+            _ => {
+                silent_since = BTreeMap::new();
+                failing_since = None;
+                *lock(&backups.forecast) = None;
+                continue;
+            }
         };
         let asked = async {
             witness.ask_cloud(&manifest.servers).await?;
