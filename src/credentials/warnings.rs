@@ -44,7 +44,8 @@ impl AclMonitor {
 
     /// Also names the services of the files that have no grant, before their first write has failed.
     async fn sync_denied(&self) -> Result<Option<Warning>, NodeError> {
-        let (access, tokens) = (&self.credentials.access, &self.credentials.access.tokens);
+        let access = &self.credentials.access;
+        let tokens = &self.credentials.access.tokens;
         let issued = tokens.issued();
         let of_files = tokens.now().config_file.clone();
         let has_grant = issued.is_some() && (of_files.is_none() || of_files == issued);
@@ -139,7 +140,8 @@ impl AclMonitor {
         let Some((setting, selection)) = self.credentials.denied_lookup.recently_emptied() else {
             return Ok(None);
         };
-        let (access, tokens) = (&self.credentials.access, &self.credentials.access.tokens);
+        let access = &self.credentials.access;
+        let tokens = &self.credentials.access.tokens;
         let caller = access.identify(&ApiCaller::of(setting));
         let is_enrolled = self.credentials.joiner.is_some() && tokens.issued().is_some();
         let token = if is_enrolled && tokens.now().dns.is_none() {

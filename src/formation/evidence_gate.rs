@@ -198,7 +198,8 @@ async fn fetch_keys(cluster: &Cluster, ports: Ports, evidence: &Evidence, has_mi
                 is_alone || call::leader().send(pool, to, KEYS_TIMEOUT).await.ok()? == Some(to);
             let offer = call::gossip_keys().send(pool, to, KEYS_TIMEOUT).await.ok();
             let offer = offer.filter(|offer| gossip_keys::outranks(offer, own))?;
-            let (alive, keys) = (offer.alive, gossip_keys::of_offer(&offer));
+            let alive = offer.alive;
+            let keys = gossip_keys::of_offer(&offer);
             Some(Offered {
                 addr,
                 to,

@@ -175,7 +175,10 @@ impl Successions {
             return Ok(());
         };
         let server = servers.iter().choose(&mut rand::rng());
-        let (Some((_, _, addr)), true) = (server, claimed.concerns(&self.follower().await)) else {
+        if !claimed.concerns(&self.follower().await) {
+            return Ok(());
+        }
+        let Some((_, _, addr)) = server else {
             return Ok(());
         };
         let pool = self.cluster.router.pool().without_cluster();
@@ -231,7 +234,8 @@ impl Successions {
     }
 
     async fn decide(&self, offer: &Offer) -> ReplacementDecision {
-        let (agent, led) = (self.follower().await, self.led().await);
+        let agent = self.follower().await;
+        let led = self.led().await;
         consider(&Follower { led, ..agent }, offer)
     }
 

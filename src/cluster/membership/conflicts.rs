@@ -78,7 +78,8 @@ pub fn refused_agents(gossip: &Gossip) -> Vec<Readiness> {
 
 /// The agents that were refused for `kind` within `period`, even if they have stopped since.
 pub fn kept_out(gossip: &Gossip, kind: ConflictKind, period: Duration) -> BTreeSet<String> {
-    let (conflicts, roster) = (Arc::clone(&gossip.conflicts().borrow()), gossip.roster());
+    let conflicts = Arc::clone(&gossip.conflicts().borrow());
+    let roster = gossip.roster();
     let is_in = |addr| {
         let mut members = roster.iter();
         members

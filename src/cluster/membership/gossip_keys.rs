@@ -50,7 +50,8 @@ pub async fn open(
     dir: &DataDir,
     is_new: bool,
 ) -> Result<(Keyring, Option<Keys>), StartError> {
-    let (configured, has_file) = (of(config)?, !config.disable_keyring_file);
+    let configured = of(config)?;
+    let has_file = !config.disable_keyring_file;
     let is_client = config.mode == Mode::Client;
     let secret = config.secret.content.as_ref();
     let fetches_keys = secret.is_some();

@@ -27,7 +27,8 @@ impl Departures {
     }
 
     fn note(&self, member: &Member) {
-        let (mut left, name) = (lock(&self.0), member.info.name.as_str());
+        let mut left = lock(&self.0);
+        let name = member.info.name.as_str();
         if member.status == MemberStatus::Left {
             left.retain(|_, at| at.elapsed() < LEFT_SHOWN_FOR);
             left.entry(name.to_owned()).or_insert_with(Instant::now);
@@ -72,7 +73,8 @@ fn log_change(before: Option<&Member>, now: &Member) {
     if before.map(|old| old.status) == Some(now.status) && !has_restarted {
         return;
     }
-    let (name, ip) = (&info.name, info.gossip_addr.ip());
+    let name = &info.name;
+    let ip = info.gossip_addr.ip();
     match now.status {
         MemberStatus::Alive => {
             info!(target: "agent.serf.lan", "serf: EventMemberJoin: {name} {ip}");

@@ -84,7 +84,8 @@ impl Peers {
     /// The table is first synced with the gossip member list.
     pub fn table<T>(&self, work: impl FnOnce(&mut Table, Duration) -> T) -> T {
         let (table, known) = &mut *lock(&self.table);
-        let (members, now) = (self.gossip.servers(), self.now());
+        let members = self.gossip.servers();
+        let now = self.now();
         if !Arc::ptr_eq(known, &members) {
             table.set_members(&members, self.own, now, |n| rand::random_range(0..=n));
             *known = members;

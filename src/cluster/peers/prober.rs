@@ -111,7 +111,8 @@ impl Prober {
     /// Runs on a client agent until the agent stops. Probes the servers, both periodically and when
     /// another task asks.
     pub(crate) async fn run_client(self, registered: watch::Receiver<bool>) {
-        let (peers, pool) = (Arc::clone(&self.peers), self.pool.clone());
+        let peers = Arc::clone(&self.peers);
+        let pool = self.pool.clone();
         tokio::join!(
             client_rounds(&peers, &pool, registered),
             self.send_batches()
@@ -120,7 +121,8 @@ impl Prober {
 
     /// Sends the queued probes and records their results.
     pub(crate) async fn send_batches(mut self) {
-        let (peers, pool) = (&*self.peers, &self.pool);
+        let peers = &*self.peers;
+        let pool = &self.pool;
         let batches = stream::poll_fn(|context| self.batches.poll_recv(context));
         let sending = batches.for_each_concurrent(BATCHES_MAX, |(probes, done)| async move {
             join_all(probes.into_iter().map(|probe| send(peers, pool, probe))).await;
@@ -135,7 +137,8 @@ async fn server_rounds(peers: &Peers, raft: Raft, cluster: watch::Receiver<Optio
     let mut tick = every(SERVER_EVERY);
     loop {
         tick.tick().await;
-        let (status, cluster) = (raft.status(), *cluster.borrow());
+        let status = raft.status();
+        let cluster = *cluster.borrow();
         peers.table(|table, _| table.note_progress(behind(&status)));
         match peers.table(|table, _| table.round(status.id, cluster, position(&status))) {
             Round::Probe(probes) => peers.probe(probes).await,
@@ -192,12 +195,14 @@ async fn hand_over(raft: &Raft, status: &Status) {
 
 async fn client_rounds(peers: &Peers, pool: &Pool, mut registered: watch::Receiver<bool>) {
     let mut members = peers.gossip.watch_servers();
-    let (mut known, mut rank_at) = (BTreeSet::new(), Instant::now());
+    let mut known = BTreeSet::new();
+    let mut rank_at = Instant::now();
     let mut failures = 0_u32;
     loop {
         let servers: Vec<Probe> = peers.table(|table, _| table.servers().collect());
         let is_ready = ask_reason(peers, &servers).await;
-        let (now, fleet) = (Instant::now(), peers.fleet());
+        let now = Instant::now();
+        let fleet = peers.fleet();
         let addresses: BTreeSet<_> = servers.iter().map(|server| server.addr).collect();
         if addresses != known {
             known = addresses;
@@ -307,7 +312,8 @@ async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallErr
 
 /// Whether the server answers a small request but not a large one. That blocks the connection of `pool`.
 pub async fn loses_large(pool: &Pool, addr: SocketAddr) -> bool {
-    let (is_last_hop, request) = (true, Request::Why);
+    let is_last_hop = true;
+    let request = Request::Why;
     // A server ignores bytes after a request.
     let padded = encode(&(
         Envelope {

@@ -385,7 +385,8 @@ impl Router {
     /// A server that leaves finishes its writes itself. One that stays failed may still be used,
     /// because raft can know a leader that gossip does not reach.
     pub(crate) fn close_failed(&self) -> impl Future<Output = ()> + use<> {
-        let (pool, bulk) = (self.pool.clone(), self.bulk.clone());
+        let pool = self.pool.clone();
+        let bulk = self.bulk.clone();
         let mut members = self.gossip.watch_servers();
         let mut before = Arc::clone(&members.borrow_and_update());
         async move {

@@ -178,7 +178,8 @@ impl Router {
         (at, part): (SocketAddr, Part),
         deadline: Instant,
     ) -> Attempt {
-        let (anyone, request) = (ApiCaller::default(), Request::from(part));
+        let anyone = ApiCaller::default();
+        let request = Request::from(part);
         let tried = if local.addr() == Some(at) {
             classify(local.answer(None, &anyone, &request).await)
         } else if self.servers().contains(&at) {
@@ -241,7 +242,8 @@ impl Router {
                 found
                     .instances
                     .retain(|instance| query.service.accepts(instance));
-                (found.datacenter, found.is_filtered) = (Some(name.clone()), data.is_filtered());
+                found.datacenter = Some(name.clone());
+                found.is_filtered = data.is_filtered();
             }
             if !found.instances.is_empty() {
                 return Ok(found);

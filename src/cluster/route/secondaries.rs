@@ -163,7 +163,9 @@ mod tests {
 
     #[test]
     fn secondary_lags_while_it_is_silent_or_shows_no_new_success() {
-        let (mut all, start, own) = (of_dc1(false), Instant::now(), Some("dc1"));
+        let mut all = of_dc1(false);
+        let start = Instant::now();
+        let own = Some("dc1");
         let first = ["cut", "fine", "stuck"].map(|name| answer(name, own, 1));
         all.record(
             [&first[..], &[answer("other", Some("dc9"), 1)]].concat(),
@@ -187,7 +189,8 @@ mod tests {
     #[test]
     fn datacenter_that_never_answered_lags_if_this_one_is_named_as_the_primary() {
         for is_presumed in [false, true] {
-            let (mut all, start) = (of_dc1(is_presumed), Instant::now());
+            let mut all = of_dc1(is_presumed);
+            let start = Instant::now();
             all.record(vec![silence("dc2")], start);
             assert_eq!(all.lagging(start + LAG_MAX).is_some(), is_presumed);
         }

@@ -124,7 +124,8 @@ impl FakeServer {
 
 fn identity(n: u8) -> Identity {
     let (_cluster, seen) = watch::channel(None);
-    let (name, datacenter) = (format!("s{n}"), "dc1");
+    let name = format!("s{n}");
+    let datacenter = "dc1";
     Identity::new(
         NodeId::new(n.into()),
         name.parse().unwrap(),

@@ -67,7 +67,8 @@ impl Startup {
 
 /// The intervals and timeouts of gossip.
 fn tuning(config: &Config) -> Tuning {
-    let (lan, usual) = (&config.gossip_lan, Tuning::default());
+    let lan = &config.gossip_lan;
+    let usual = Tuning::default();
     let suspicion = lan.probe_interval * lan.suspicion_mult / 2;
     Tuning {
         probe_period: lan.probe_interval,

@@ -78,7 +78,8 @@ impl Access {
             Rule::new(Resource::Node, "", Level::Read),
         ];
         let mut recovery = Grant::new(Holder::Recovery, Some(DefaultPolicy::Deny));
-        let (origin, rules) = (String::new(), rules.into());
+        let origin = String::new();
+        let rules = rules.into();
         recovery.sources.push(Source { origin, rules });
         Self {
             tokens,
@@ -304,7 +305,8 @@ mod tests {
 
     #[test]
     fn full_cache_evicts_its_oldest_token() {
-        let (mut cache, mut fresh_until) = (HashMap::new(), Instant::now());
+        let mut cache = HashMap::new();
+        let mut fresh_until = Instant::now();
         let caller = |n: usize| ApiCaller::with_token(&n.to_string());
         for n in 0..=CACHED_MAX {
             fresh_until += Duration::from_secs(1);

@@ -39,7 +39,8 @@ pub(crate) async fn follow(cluster: Cluster, tokens: Arc<Tokens>, dir: DataDir) 
         router,
         ..
     } = cluster;
-    let (mut servers, mut reason) = (gossip.watch_servers(), peers.reason());
+    let mut servers = gossip.watch_servers();
+    let mut reason = peers.reason();
     let mut asked = Vec::new();
     while reason
         .wait_for(|answer| matches!(answer, Some(Ok(server)) if server.has_leader()))

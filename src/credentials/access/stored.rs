@@ -37,7 +37,8 @@ pub(super) fn load(
     if replaced.is_none() && !outlast_edits {
         return Ok(Overrides::new());
     }
-    let (replaced, mut overrides) = (replaced.unwrap_or_default(), read(dir)?);
+    let replaced = replaced.unwrap_or_default();
+    let mut overrides = read(dir)?;
     // Consul's file has an empty entry for a token that was never set.
     overrides.retain(|name, token| !token.expose().is_empty() || replaced.contains_key(name));
     overrides
@@ -110,7 +111,8 @@ mod tests {
 
     #[test]
     fn stored_token_lasts_until_its_setting_is_edited() {
-        let (old, edited) = (with_default("old"), with_default("edited"));
+        let old = with_default("old");
+        let edited = with_default("edited");
         // An empty token retires the configured one too.
         for token in ["new", ""] {
             let folder = tempfile::tempdir().unwrap();

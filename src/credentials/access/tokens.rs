@@ -77,8 +77,8 @@ impl Tokens {
     ) -> Result<Self, DataDirError> {
         let mut overrides = Overrides::new();
         if config.persists_tokens != Some(false) {
-            let (own, outlast_edits) =
-                (config.tokens.clone(), config.persists_tokens == Some(true));
+            let own = config.tokens.clone();
+            let outlast_edits = config.persists_tokens == Some(true);
             let has_usable =
                 own.default.is_some() || own.dns.is_some() || own.agent_recovery.is_some();
             overrides = match dir
@@ -225,7 +225,8 @@ impl Tokens {
             or_warn(self.store(&overrides, configured.clone()).await);
         }
         self.change(|layers| {
-            (layers.configured, layers.overrides) = (configured.clone(), overrides);
+            layers.configured = configured.clone();
+            layers.overrides = overrides;
         });
     }
 

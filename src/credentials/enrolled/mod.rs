@@ -127,8 +127,10 @@ impl CredentialRenewer {
 
     /// Asks what the issued token may do: when it is new, when something is refused, and now and then.
     async fn ask_for_rights(&mut self) -> Option<()> {
-        let (inputs, tokens) = (&self.inputs, &self.inputs.tokens);
-        let (known, token) = (self.inherited?, tokens.issued()?);
+        let inputs = &self.inputs;
+        let tokens = &self.inputs.tokens;
+        let known = self.inherited?;
+        let token = tokens.issued()?;
         let caller = ApiCaller::with_token(token.expose());
         self.asked.take_if(|asked| asked.token != token);
         let asked = self.asked.get_or_insert_with(|| Asked {
@@ -153,7 +155,9 @@ impl CredentialRenewer {
             .router
             .ask_for(caller, call::resolve(None))
             .await;
-        (asked.at, asked.is_answered, asked.is_doubted) = (Instant::now(), answer.is_ok(), false);
+        asked.at = Instant::now();
+        asked.is_answered = answer.is_ok();
+        asked.is_doubted = false;
         match answer {
             Ok(grant) => self.inherit(known, &grant).await,
             // A restore may have taken the tokens of all clients at once.
@@ -185,10 +189,8 @@ impl CredentialRenewer {
 
     /// Asks whether the leader's CAs or rules have changed, whenever a server announces something new.
     async fn ask_for_changes(&mut self) -> Option<()> {
-        let (gossip, members) = (
-            &self.inputs.cluster.gossip,
-            self.inputs.cluster.gossip.servers(),
-        );
+        let gossip = &self.inputs.cluster.gossip;
+        let members = self.inputs.cluster.gossip.servers();
         let announced = alive_servers(&members).map(|(member, _)| &member.info);
         let servers = announced.map(|server| (server.node_id, server.generation, server.version));
         let servers: Vec<_> = servers.collect();
@@ -288,7 +290,8 @@ impl CredentialRenewer {
 
     /// Restarts a client without `node_name` under the name that a server offers.
     async fn take_name(&mut self) {
-        let (inputs, now) = (&self.inputs, Instant::now());
+        let inputs = &self.inputs;
+        let now = Instant::now();
         let offered = self.inputs.joiner.offered_name();
         let name = match offered {
             Some(name) if inputs.config.enrolment.secure_join.takes_name => name,

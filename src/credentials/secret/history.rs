@@ -40,7 +40,8 @@ impl History {
 
     /// The step at which a server with this history goes on with `file`.
     fn step_with(&self, file: &ClusterSecret) -> Result<Step, &'static str> {
-        let (known, active) = (Self::of(file).all, digest(&file.active.management_token));
+        let known = Self::of(file).all;
+        let active = digest(&file.active.management_token);
         let is_known = |token: &Secret| known.contains(token);
         let previous = digest(&file.at(Step::Received).in_use().management_token);
         // A rotation that is skipped may have been the one that shuts a thief out.
@@ -148,8 +149,10 @@ mod tests {
 
     #[test]
     fn member_resumes_its_step_and_goes_back_to_the_old_file_only_before_it_has_switched() {
-        let (dir, old) = (DataDir::memory(), ClusterSecret::new().unwrap());
-        let (mut new, unrelated) = (old.clone(), ClusterSecret::new().unwrap());
+        let dir = DataDir::memory();
+        let old = ClusterSecret::new().unwrap();
+        let mut new = old.clone();
+        let unrelated = ClusterSecret::new().unwrap();
         new.rotate(false).unwrap();
         let step = |file| resume(&dir, file).map(|file| file.step());
         record(&dir, &old).unwrap();
@@ -172,7 +175,8 @@ mod tests {
 
     #[test]
     fn member_skips_no_rotation() {
-        let (dir, mut file) = (DataDir::memory(), ClusterSecret::new().unwrap());
+        let dir = DataDir::memory();
+        let mut file = ClusterSecret::new().unwrap();
         dir.store("cluster", &ClusterId::new(1)).unwrap();
         let first = file.clone();
         file.rotate(true).unwrap();

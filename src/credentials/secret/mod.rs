@@ -100,7 +100,8 @@ async fn output_of(program: &str, arguments: &[String]) -> Result<ClusterSecret,
 
 /// Loads the certificates of the server port and of the API.
 pub fn load_tls(config: &Config, now_ms: u64) -> Result<(Tls, Tls), SecretError> {
-    let (settings, https) = (config.tls_of_rpc(), config.load_https()?);
+    let settings = config.tls_of_rpc();
+    let https = config.load_https()?;
     let secret = config.secret.content.as_ref();
     let signed = secret.map(|secret| secret.sign_server(&settings.server_name, now_ms));
     let tls = Tls::load_signed(&settings, signed.transpose()?)?;
@@ -127,7 +128,8 @@ fn show_chain(ports: [&Tls; 2], chain: impl Iterator<Item = Vec<u8>>) -> Result<
 
 /// Takes a starting server to the step of a rotation at which it has stopped.
 pub async fn resume(startup: &Startup, https: &Tls) -> Result<(), SecretError> {
-    let (tls, now_ms) = (&startup.tls, startup.host.now_ms());
+    let tls = &startup.tls;
+    let now_ms = startup.host.now_ms();
     let Some(file) = tls.secret() else {
         return Ok(());
     };
@@ -159,7 +161,8 @@ impl SecretInUse {
         self.dir
             .work(move |dir| history::record(dir, &recorded))
             .await?;
-        let (token, step) = (file.in_use().server_token.clone(), file.step());
+        let token = file.in_use().server_token.clone();
+        let step = file.step();
         let Self { tls, https, .. } = self;
         // The chain comes first, because no other server knows the new CA yet.
         let switched = show_chain([tls, https], file.chain())

@@ -86,7 +86,8 @@ impl Source {
             let began = Instant::now();
             let output = super::run_command(&config).await;
             self.was_slow = began.elapsed() > PATIENCE / 2;
-            (self.ran_at, self.is_asked) = (Instant::now(), false);
+            self.ran_at = Instant::now();
+            self.is_asked = false;
             let file = output.map_err(|why| format!("cannot be fetched: {why}"));
             take(&rotation.cluster, &rotation.secret, file).await
         } else {

@@ -44,7 +44,8 @@ impl BootstrapDriver {
         let has_no_cluster = *ledger_store.ledger().seat() == LedgerState::Blank;
         if has_no_cluster {
             self.obstacle().map_or(Ok(()), Err)?;
-            let (cluster, known) = (sender.cluster, self.view(&ledger_store).clusters());
+            let cluster = sender.cluster;
+            let known = self.view(&ledger_store).clusters();
             if !known.contains_key(&cluster) {
                 return Err(format!("no member of cluster {cluster} is known here"));
             }

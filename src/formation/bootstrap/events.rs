@@ -8,7 +8,8 @@ use super::Dependencies;
 
 /// Completes at the first change after this call. So call it before gathering the data for a step.
 pub(super) fn next_change(deps: &Dependencies) -> BoxFuture<'static, ()> {
-    let (mut members, mut evidence) = (deps.gossip.watch_roster(), deps.evidence.clone());
+    let mut members = deps.gossip.watch_roster();
+    let mut evidence = deps.evidence.clone();
     members.mark_unchanged();
     evidence.mark_unchanged();
     let mut raft = deps.raft.watch_status();

@@ -306,7 +306,8 @@ impl BootstrapDriver {
 
     /// Queries the servers concurrently, and records each response or failure to respond.
     async fn ask(&self, questions: Vec<Question>) {
-        let (mut probes, mut asked) = (Vec::new(), Vec::new());
+        let mut probes = Vec::new();
+        let mut asked = Vec::new();
         for Question { to, about } in questions {
             match about {
                 None => probes.push(probe_for_standing(&to)),

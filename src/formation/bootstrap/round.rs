@@ -46,7 +46,8 @@ impl Failures {
         self.asked
             .extend(draft.ask.iter().map(|server| server.raft_id));
         if self.asked.len() > known {
-            (self.all, self.backoff) = (0, None);
+            self.all = 0;
+            self.backoff = None;
         }
         self.backoff
             .clone()
@@ -215,7 +216,8 @@ impl BootstrapDriver {
     }
 
     fn note_standing(&self, answer: &Answer) {
-        let (from, standing) = (answer.from, Some(answer.standing));
+        let from = answer.from;
+        let standing = Some(answer.standing);
         self.deps
             .peers
             .table(|table, now| table.note_standing(from, standing, now));

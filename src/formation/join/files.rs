@@ -65,7 +65,8 @@ impl Files {
 
 fn poll(lookup: Lookup, source: SourceId, query: Query) -> Polls {
     let read_after = move |pause| {
-        let (lookup, query) = (lookup.clone(), query.clone());
+        let lookup = lookup.clone();
+        let query = query.clone();
         async move {
             sleep(pause).await;
             let began = Instant::now();

@@ -162,7 +162,8 @@ fn is_interval_unset(config: &Config) -> bool {
 }
 
 fn engine(inputs: &Inputs, sources: &Sources) -> Engine {
-    let (config, is_server) = (inputs.settings.borrow(), inputs.raft.is_some());
+    let config = inputs.settings.borrow();
+    let is_server = inputs.raft.is_some();
     let has_no_cluster = inputs.membership.cluster().is_none();
     let engine = Engine::new(policy(&config, is_server, has_no_cluster), sources.costs())
         .polling(has_no_cluster && is_interval_unset(&config));
@@ -405,7 +406,8 @@ impl JoinDriver {
         }
         if let Some(entry) = self.sources.entry(source) {
             let entry = self.without_left_members(entry.clone());
-            let (lookup, agents) = (self.inputs.lookup.clone(), self.sharing_quota());
+            let lookup = self.inputs.lookup.clone();
+            let agents = self.sharing_quota();
             let resolve = work::resolve(entry, lookup, agents, self.own(), token);
             self.work.push(Box::pin(resolve));
         }

@@ -90,7 +90,8 @@ pub(super) mod tests {
 
     #[tokio::test]
     async fn pause_ends_when_address_starts_listening() {
-        let (silent, other) = (free(), free());
+        let silent = free();
+        let other = free();
         let sleeping = sleep(token(), LONG, vec![other, silent], Arc::new(Real));
         let sleeping = timeout(Duration::from_secs(40), sleeping);
         let listening = async {

@@ -22,9 +22,11 @@ const MIX: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 /// Within each group the order follows from both node ids. So it differs between machines, but does
 /// not change on one, which would cause writes.
 pub(super) fn addresses_to_store(members: &[Member], own: NodeId) -> Vec<PeerAddress> {
-    let (mut servers, mut clients) = (Vec::new(), Vec::new());
+    let mut servers = Vec::new();
+    let mut clients = Vec::new();
     for member in members.iter().filter(|member| member.info.node_id != own) {
-        let (info, Some(rank)) = (&member.info, rank(member)) else {
+        let info = &member.info;
+        let Some(rank) = rank(member) else {
             continue;
         };
         let place = (info.node_id.bits() ^ own.bits()).wrapping_mul(MIX);
@@ -103,7 +105,8 @@ pub(super) mod tests {
         let members: Vec<Member> = (1..=200)
             .map(|n| member(n, n <= 3, MemberStatus::Alive))
             .collect();
-        let (mut stored, mut first) = ([0; 201], [0; 4]);
+        let mut stored = [0; 201];
+        let mut first = [0; 4];
         let number = |home: &PeerAddress| usize::try_from(home.0.bits()).unwrap();
         for own in 4..=200 {
             let kept = addresses_to_store(&members, NodeId::new(own));

@@ -26,7 +26,8 @@ struct World {
 impl World {
     fn new() -> Self {
         let config = Arc::new(test_config(&["--dev"]));
-        let (dir, host) = (DataDir::memory(), Arc::new(Real));
+        let dir = DataDir::memory();
+        let host = Arc::new(Real);
         let directory = quorate_directory::Directory::new(quorate_discovery::Io::real());
         let lookup = Lookup::new(directory, quorate_config::Mode::Server, 8301);
         let (reported, server_status) = watch::channel(None);
@@ -85,10 +86,8 @@ fn pool(of_server: MemberStatus, of_client: MemberStatus) -> [Member; 2] {
 fn join_policy_depends_on_role_and_cluster_state() {
     let config =
         |expect: &str| test_config(&["--server", "--data-dir=/data", "--bind=127.0.0.1", expect]);
-    let (three, one) = (
-        config("--bootstrap-expect=3"),
-        config("--bootstrap-expect=1"),
-    );
+    let three = config("--bootstrap-expect=3");
+    let one = config("--bootstrap-expect=1");
     let usual = Policy::configured(three.retry_interval, None);
     let of_member = Policy::of_member(three.retry_interval, None);
     assert_ne!(usual, of_member);
@@ -174,7 +173,8 @@ async fn join_round_starts_after_ten_seconds_without_leader() {
 #[tokio::test]
 async fn stored_addresses_of_left_members_are_skipped() {
     let world = World::new();
-    let (stays, leaves) = (client_of(1), client_of(2));
+    let stays = client_of(1);
+    let leaves = client_of(2);
     let own = &world.driver.inputs.gossip;
     for other in [&stays, &leaves] {
         assert!(own.join(&[other.local_addr()]).await.failed.is_empty());
@@ -205,7 +205,8 @@ async fn stored_addresses_are_tried_until_one_answers() {
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let mut targets = vec![closed.local_addr().unwrap()];
     drop(closed);
-    let (own, others): (_, Vec<_>) = (client(), (1..=12).map(client_of).collect());
+    let own = client();
+    let others: Vec<_> = (1..=12).map(client_of).collect();
     targets.extend(others.iter().map(Gossip::local_addr));
     let report = work::contact(&own, &targets, true).await;
     assert_eq!(report.failed.len(), 1);

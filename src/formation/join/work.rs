@@ -298,7 +298,8 @@ mod tests {
         let drawn: Vec<Duration> = (0..1_000)
             .map(|_| random_delay(Window { from, to }))
             .collect();
-        let (least, most) = (drawn.iter().min().unwrap(), drawn.iter().max().unwrap());
+        let least = drawn.iter().min().unwrap();
+        let most = drawn.iter().max().unwrap();
         assert!((from..=to).contains(least) && (from..=to).contains(most));
         let tenth = Duration::from_secs(12);
         assert!(

@@ -80,10 +80,8 @@ mod tests {
 
     #[tokio::test]
     async fn raft_uses_current_gossip_address_of_peer() {
-        let (own, other) = (
-            server(1, "s1", MemberStatus::Alive),
-            server(2, "s2", MemberStatus::Alive),
-        );
+        let own = server(1, "s1", MemberStatus::Alive);
+        let other = server(2, "s2", MemberStatus::Alive);
         let now = other.info.server().unwrap().rpc_addr;
         let before = SocketAddr::from(([127, 0, 0, 99], 8300));
         let (seen, mut asked) = mpsc::channel(64);

@@ -81,7 +81,8 @@ impl ServerAdmission {
         if !is_enforced {
             return None;
         }
-        let (members, own) = (inputs.gossip.servers(), inputs.gossip.own());
+        let members = inputs.gossip.servers();
+        let own = inputs.gossip.own();
         let evidence = inputs.evidence.borrow();
         let founds_alone = own.server().map(expectation) == Some(Expectation::Servers(1));
         // The others were told to join this one, which has no data yet, and only their networks to go by.
@@ -108,7 +109,8 @@ impl ServerAdmission {
 
     /// Tells whether a member may get the data and a vote, if it is a server.
     pub fn verdict(&self) -> impl Fn(&Member) -> bool {
-        let (admitted, trust) = (self.admitted(), self.inputs.gossip.trust());
+        let admitted = self.admitted();
+        let trust = self.inputs.gossip.trust();
         move |member| {
             let is_named = |all: &BTreeSet<NodeId>| all.contains(&member.info.node_id);
             member.info.server().is_none_or(|role| {

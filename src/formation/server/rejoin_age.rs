@@ -42,7 +42,8 @@ pub fn check(dir: &DataDir, own: RaftId, max: Duration, now_ms: u64) -> Result<(
     if Duration::from_millis(away) <= max || is_only_voter(dir, own) {
         return Ok(());
     }
-    let (hours, max_hours) = (away / 3_600_000, max.as_secs() / 3_600);
+    let hours = away / 3_600_000;
+    let max_hours = max.as_secs() / 3_600;
     let path = dir.path().map_or_default(PathBuf::from);
     // The message begins with Consul's wording.
     Err(ServerError::Refused(format!(
@@ -78,7 +79,8 @@ fn is_only_voter(dir: &DataDir, own: RaftId) -> bool {
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub async fn run(dir: DataDir, clock: Arc<Clock>) {
     loop {
-        let (noted, noted_ms) = (Instant::now(), clock.latest_ms());
+        let noted = Instant::now();
+        let noted_ms = clock.latest_ms();
         note(&dir, noted_ms).await;
         loop {
             sleep_to_tick(POLL_INTERVAL).await;
@@ -137,7 +139,8 @@ mod tests {
 
     #[test]
     fn clock_jump_is_detected() {
-        let (hour, passed) = (3_600_000_u64, Duration::from_secs(10));
+        let hour = 3_600_000_u64;
+        let passed = Duration::from_secs(10);
         let rows = [
             (hour + 10_000, false),
             (hour + 69_000, false),

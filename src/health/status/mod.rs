@@ -147,7 +147,8 @@ impl Why {
 
     /// Waits until the agent's readiness, a warning or the status of a `retry_join` entry changes.
     pub fn next_change(&self) -> impl Future<Output = ()> + use<> {
-        let (mut shown, mut source_statuses) = (self.watch(), self.source_statuses.clone());
+        let mut shown = self.watch();
+        let mut source_statuses = self.source_statuses.clone();
         source_statuses.mark_unchanged();
         let mut warnings = self.warnings.watch();
         async move {

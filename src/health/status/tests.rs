@@ -127,7 +127,8 @@ async fn new_code_is_logged_at_once_and_new_line_is_throttled() {
 
 #[tokio::test(start_paused = true)]
 async fn reason_is_logged_again_once_it_is_no_longer_settling() {
-    let (why, readiness) = (why(), Readiness::plain(Reason::NoLeader));
+    let why = why();
+    let readiness = Readiness::plain(Reason::NoLeader);
     let logged = [true, true, false, false].map(|settling| why.should_log(&readiness, settling));
     assert_eq!(logged, [true, false, true, false]);
 }

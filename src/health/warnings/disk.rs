@@ -116,7 +116,8 @@ fn few_inodes(dir: &Path, free: u64, total: u64) -> Option<Warning> {
 fn nearly_full(dir: &Path, free: u64, snapshot: u64) -> Option<Warning> {
     let needed = FREE_MIN.saturating_add(snapshot.saturating_mul(2));
     (free < needed).then(|| {
-        let (dir, mib) = (dir.display(), needed / MIB);
+        let dir = dir.display();
+        let mib = needed / MIB;
         Warning::new(
             format!("the disk of {dir} has less than {mib} MiB free"),
             "Free space on this machine or enlarge the disk. A server stops when it is full.",
@@ -130,7 +131,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn long_or_repeated_slow_syncs_warn_until_the_disk_has_been_fast_for_a_while() {
-        let (mut slow, millis) = (SlowSyncs::default(), Duration::from_millis);
+        let mut slow = SlowSyncs::default();
+        let millis = Duration::from_millis;
         for _ in 0..POLLS_OF_ONE_SYNC {
             assert_eq!(slow.record(millis(400)), None);
         }

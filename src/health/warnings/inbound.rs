@@ -49,8 +49,9 @@ impl Inbound {
         host: &dyn Host,
         warnings: &Warnings,
     ) {
-        let (gossip, warnings) = (&cluster.gossip, warnings);
-        let (now, own) = (gossip.counters(), gossip.own());
+        let gossip = &cluster.gossip;
+        let now = gossip.counters();
+        let own = gossip.own();
         let gone = self.lost_address(cluster, services, host, &own);
         self.is_deaf = gone.is_none() && is_udp_blocked(&self.before, &now).unwrap_or(self.is_deaf);
         self.before = now;
@@ -128,7 +129,8 @@ fn expects_call(gossip: &Gossip, own: &Announcement) -> bool {
 }
 
 fn unreachable(own: &Announcement, is_deaf: bool) -> Warning {
-    let (name, addr) = (&own.name, own.gossip_addr);
+    let name = &own.name;
+    let addr = own.gossip_addr;
     let udp = if is_deaf {
         ", and no UDP packets received from other members"
     } else {
@@ -150,7 +152,8 @@ fn unreachable(own: &Announcement, is_deaf: bool) -> Warning {
 }
 
 fn udp_blocked(own: &Announcement) -> Warning {
-    let (name, addr) = (&own.name, own.gossip_addr);
+    let name = &own.name;
+    let addr = own.gossip_addr;
     Warning::new(
         format!("no UDP packets received from other members at {addr}, or none can be sent"),
         format!(

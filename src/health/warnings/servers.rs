@@ -62,12 +62,15 @@ pub(super) async fn ask_reasons(cluster: &Cluster, why: &Why) {
     let own = cluster.gossip.own().node_id;
     while let Some(raft) = cluster.raft() {
         sleep_to_tick(ASK_EVERY).await;
-        let (members, leader) = (cluster.gossip.servers(), raft.status().leader);
+        let members = cluster.gossip.servers();
+        let leader = raft.status().leader;
         let has_cluster = cluster.membership.cluster().is_some();
         let asked = other_servers(&members, own).filter_map(|member| {
             let role = member.info.server()?;
             let leads = leader.as_ref().is_some_and(|(id, _)| *id == role.raft_id);
-            let (to, addr, question) = (role.raft_id, role.rpc_addr, Question::Reason);
+            let to = role.raft_id;
+            let addr = role.rpc_addr;
+            let question = Question::Reason;
             let name = member.info.name.to_string();
             (leads || !has_cluster).then_some((name, Probe { to, addr, question }))
         });
@@ -89,10 +92,12 @@ pub(super) async fn ask_reasons(cluster: &Cluster, why: &Why) {
 #[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
 pub(super) async fn send_large(cluster: &Cluster, warnings: &Warnings) {
     let own = cluster.gossip.own();
-    let (mut schedule, mut is_raised) = (ClientSchedule::default(), false);
+    let mut schedule = ClientSchedule::default();
+    let mut is_raised = false;
     // A lost packet blocks everything behind it, so no other request may use these connections.
     let new_pool = || cluster.router.pool().sibling();
-    let (mut kept, mut kept_since) = (new_pool(), Instant::now());
+    let mut kept = new_pool();
+    let mut kept_since = Instant::now();
     loop {
         let pause = if own.server().is_some() {
             LARGE_EVERY.least
@@ -115,10 +120,12 @@ pub(super) async fn send_large(cluster: &Cluster, warnings: &Warnings) {
         let lost: BTreeSet<String> = join_all(probes).await.into_iter().flatten().collect();
         is_raised = !lost.is_empty();
         if is_raised || own.server().is_none() || kept_since.elapsed() >= CONNECTIONS_KEPT {
-            (kept, kept_since) = (new_pool(), Instant::now());
+            kept = new_pool();
+            kept_since = Instant::now();
         }
         let warning = is_raised.then(|| {
-            let (name, lost) = (&own.name, short_list(lost));
+            let name = &own.name;
+            let lost = short_list(lost);
             Warning::new(
                 format!("small requests from {name} reach {lost}, but large ones are lost"),
                 format!(

@@ -103,7 +103,8 @@ async fn not_listening(services: &Services, config: &Config, host: &dyn Host) ->
     let sockets = run_blocking(listening_sockets).await?.ok()?;
     suspects.retain(|(service, _)| !is_served(service, node, &own, &sockets));
     let ids = suspects.iter().map(|(service, checked)| {
-        let (id, port) = (&service.id, service.port);
+        let id = &service.id;
+        let port = service.port;
         format!("{id} (port {port}, checked at {checked})")
     });
     Warning::naming(

@@ -33,7 +33,8 @@ fn zone_tag(raft: &Raft) -> Option<String> {
 pub(super) fn without_zone(cluster: &Cluster) -> Option<Warning> {
     let raft = cluster.raft()?;
     let tag = zone_tag(raft)?;
-    let (zones, status) = (zones(raft, &tag), raft.status());
+    let zones = zones(raft, &tag);
+    let status = raft.status();
     let lacking = status
         .peers
         .iter()
@@ -52,7 +53,9 @@ pub(super) fn without_zone(cluster: &Cluster) -> Option<Warning> {
 
 pub(super) fn in_one_zone(cluster: &Cluster) -> Option<Warning> {
     let raft = cluster.raft()?;
-    let (status, state, tag) = (raft.status(), raft.shared_state(), zone_tag(raft));
+    let status = raft.status();
+    let state = raft.shared_state();
+    let tag = zone_tag(raft);
     let has_no_zones = |voter: &PeerStatus| {
         let cloud = state.node_meta(voter.peer.node_id, META_CLOUD);
         cloud.is_some_and(|cloud| REGION_IS_ZONE.contains(&cloud))
@@ -73,7 +76,8 @@ pub(super) fn in_one_zone(cluster: &Cluster) -> Option<Warning> {
 }
 
 pub(super) fn dead(cluster: &Cluster) -> Option<Warning> {
-    let (status, members) = (cluster.raft()?.status(), cluster.gossip.servers());
+    let status = cluster.raft()?.status();
+    let members = cluster.gossip.servers();
     // Without a leader, no command can remove a voter.
     status.leader.as_ref()?;
     let has_failed = |voter: &&PeerStatus| {
@@ -81,8 +85,10 @@ pub(super) fn dead(cluster: &Cluster) -> Option<Warning> {
         member.is_none_or(|member| member.status == MemberStatus::Failed)
     };
     let dead: Vec<_> = status.voters().filter(has_failed).collect();
-    let (first, voters) = (dead.first()?, status.voters().count());
-    let (name, id) = (&first.peer.name, first.id);
+    let first = dead.first()?;
+    let voters = status.voters().count();
+    let name = &first.peer.name;
+    let id = first.id;
     let names = short_list(dead.iter().map(|voter| &voter.peer.name));
     let spare = (voters - dead.len()).saturating_sub(voters / 2 + 1);
     Some(Warning::new(
@@ -100,13 +106,16 @@ pub(super) fn dead(cluster: &Cluster) -> Option<Warning> {
 
 /// Describes a live server whose raft id belongs to another live server.
 pub(super) fn conflict(cluster: &Cluster) -> Option<Warning> {
-    let (status, members) = (cluster.raft()?.status(), cluster.gossip.servers());
+    let status = cluster.raft()?.status();
+    let members = cluster.gossip.servers();
     alive_servers(&members).find_map(|(member, role)| {
         let id = role.raft_id;
         let listed = status.peer(id).map(|entry| entry.peer.name.as_str());
-        let (copy, original) = (&member.info, &holder(&members, id, listed)?.info);
+        let copy = &member.info;
+        let original = &holder(&members, id, listed)?.info;
         (copy.node_id != original.node_id).then(|| {
-            let (copy, original) = (&copy.name, &original.name);
+            let copy = &copy.name;
+            let original = &original.name;
             Warning::new(
                 format!("{copy} has the raft id {id} of {original}, and is ignored"),
                 format!(

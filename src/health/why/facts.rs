@@ -37,10 +37,8 @@ pub(super) struct Gatherer {
 
 impl Gatherer {
     pub(super) fn facts(&mut self, observed: &ReadinessLoop, now: &Statuses) -> Facts {
-        let (own, roster) = (
-            observed.cluster.gossip.own(),
-            observed.cluster.gossip.roster(),
-        );
+        let own = observed.cluster.gossip.own();
+        let roster = observed.cluster.gossip.roster();
         let members = Arc::clone(roster.servers());
         let is_alone = roster.is_alone(own.node_id);
         let status = observed.cluster.raft().map(Raft::status);
@@ -172,7 +170,8 @@ fn server_ports(
     own: NodeId,
 ) -> BTreeMap<String, ProbedServer> {
     let ports = other_servers(members, own).filter_map(|member| {
-        let (role, peers) = (member.info.server()?, &cluster.peers);
+        let role = member.info.server()?;
+        let peers = &cluster.peers;
         let error = peers.table(|table, _| table.failure(role.raft_id));
         let addr = role.rpc_addr;
         Some((member.info.name.to_string(), ProbedServer { addr, error }))
@@ -309,7 +308,8 @@ mod tests {
     #[test]
     fn unregistered_agent_is_not_current() {
         let mut gatherer = Gatherer::default();
-        let (behind, caught_up) = (status(true, 10, 9), status(true, 10, 10));
+        let behind = status(true, 10, 9);
+        let caught_up = status(true, 10, 10);
         for (status, is_registered, is_current) in [
             (None, false, false),
             (None, true, true),

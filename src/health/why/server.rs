@@ -24,7 +24,8 @@ pub(super) fn add_facts(
     raft: &Raft,
     status: &Status,
 ) {
-    let (own, members) = (cluster.gossip.own(), cluster.gossip.servers());
+    let own = cluster.gossip.own();
+    let members = cluster.gossip.servers();
     if status.leader.is_some() {
         cluster.membership.has_left.store(false, Relaxed);
     }

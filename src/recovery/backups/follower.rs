@@ -46,7 +46,8 @@ async fn compare(
     view: BackupView,
     opened: &mut Option<Name>,
 ) -> Option<Warning> {
-    let (name, own) = (&leader.name, backups.status.first_url()?);
+    let name = &leader.name;
+    let own = backups.status.first_url()?;
     if view.backup_url.as_ref() != Some(&own) {
         return Some(Warning::new(
             format!("the leader {name} stores no backups at {own}"),

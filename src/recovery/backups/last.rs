@@ -97,7 +97,8 @@ impl Stopped<'_> {
         let Some((_, leader)) = leader.as_ref().filter(|(leader, _)| leader != id) else {
             return false;
         };
-        let (pool, addr) = (self.recovery.cluster.router.pool(), leader.rpc_addr);
+        let pool = self.recovery.cluster.router.pool();
+        let addr = leader.rpc_addr;
         reaches_store(&self.recovery.cluster, addr, STEP_TIMEOUT).await
             && call::stopping(*id)
                 .send(pool, addr, STEP_TIMEOUT)
@@ -106,7 +107,9 @@ impl Stopped<'_> {
     }
 
     async fn store(&self) -> Result<(), BucketError> {
-        let (recovery, raft, stores) = (self.recovery, self.raft, self.stores);
+        let recovery = self.recovery;
+        let raft = self.raft;
+        let stores = self.stores;
         let (state, term) = match self.last_entry {
             Some((index, term)) => (self.state_after(index).await?, term),
             // Only a leader has applied all that was acknowledged.
@@ -128,7 +131,8 @@ impl Stopped<'_> {
         )
         .await?;
         let mut committed = position(&raft.shared_state(), raft);
-        (upload.label.position.term, committed.term) = (Some(term), Some(term));
+        upload.label.position.term = Some(term);
+        committed.term = Some(term);
         upload.label.committed = (committed != upload.label.position).then_some(committed);
         let locations = stores.config.locations().enumerate();
         let each = locations.map(|(at, location)| self.keep_trying(&upload, location, at == 0));

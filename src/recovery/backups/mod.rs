@@ -78,7 +78,8 @@ impl Backups {
 
     /// Waits until this server leads, and returns its cluster.
     async fn leading(&self) -> Option<ClusterId> {
-        let (mut view, mut cluster) = (self.raft_view.clone(), self.cluster.clone());
+        let mut view = self.raft_view.clone();
+        let mut cluster = self.cluster.clone();
         let cluster = *cluster.wait_for(Option::is_some).await.ok()?;
         view.wait_for(|view| view.is_leader).await.ok()?;
         cluster

@@ -76,7 +76,8 @@ impl Revocations {
         if is_extra && lasting_at.elapsed() < interval {
             return self.extra.replace(name);
         }
-        (*lasting_at, self.extra) = (Instant::now(), None);
+        *lasting_at = Instant::now();
+        self.extra = None;
         None
     }
 }

@@ -77,7 +77,8 @@ impl Schedule<'_> {
         let interval = backups.stores.config.interval;
         let mut view = backups.raft_view.clone();
         let mut predecessors = backups.predecessors.clone();
-        let (mut is_due, mut is_extra) = (false, false);
+        let mut is_due = false;
+        let mut is_extra = false;
         let mut retries = ExponentialBackoff::new(RETRY_MIN, RETRY_MAX);
         while backups.is_leader() {
             if self.elected.is_none() && backups.raft.read_barrier(Freshness::Quorum).await.is_ok()
@@ -117,10 +118,13 @@ impl Schedule<'_> {
     /// Returns after a restore, after a notice for any server, and soon while new writes are at risk.
     /// Returns `true` if the only reason is that a credential was retired.
     async fn needed_early(&self) -> bool {
-        let (began, Backups { raft, gossip, .. }) = (Instant::now(), self.backups);
+        let began = Instant::now();
+        let Backups { raft, gossip, .. } = self.backups;
         loop {
             sleep(TICK).await;
-            let (state, key, age) = (raft.shared_state(), gossip_key(gossip), began.elapsed());
+            let state = raft.shared_state();
+            let key = gossip_key(gossip);
+            let age = began.elapsed();
             let has_writes = state.keys_and_acls_index() > self.saved_index;
             // A leader that has found no successor may lose its machine without a signal.
             let is_at_risk = self.is_young && has_writes || is_ending(raft);
@@ -179,7 +183,8 @@ impl Schedule<'_> {
         if raft.read_barrier(Freshness::Quorum).await.is_err() {
             return Ok(None);
         }
-        let (began, state) = (Instant::now(), raft.state());
+        let began = Instant::now();
+        let state = raft.state();
         let upload =
             Upload::new(state.clone(), raft, gossip, clock.now_ms(), stores.keys()).await?;
         let own = upload.label.position;
@@ -208,7 +213,8 @@ impl Schedule<'_> {
             self.pruner.unverified.push(name);
             let bytes = upload.store(&bucket, name).await?;
             backups.push(name);
-            let (took, interval) = (began.elapsed(), stores.config.interval);
+            let took = began.elapsed();
+            let interval = stores.config.interval;
             let replaced = self.revocations.note_backup(name, is_extra, took, interval);
             if stores.config.retain > 0 {
                 self.pruner.unverified.extend(replaced);

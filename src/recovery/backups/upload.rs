@@ -46,8 +46,10 @@ impl Upload {
 
     /// Stores and verifies the backup, and returns its size.
     pub(crate) async fn store(&self, bucket: &Bucket, name: Name) -> Result<u64, BucketError> {
-        let (state, label) = (self.state.clone(), self.label.clone());
-        let (term, now_ms) = (label.position.term.unwrap_or_default(), label.taken_ms);
+        let state = self.state.clone();
+        let label = self.label.clone();
+        let term = label.position.term.unwrap_or_default();
+        let now_ms = label.taken_ms;
         let pack = move |to: &mut dyn io::Write| Archive::pack(&state, term, now_ms, to);
         let bytes = bucket
             .store(name, label, &self.keys, pack, &mut |_, _| {})
@@ -94,10 +96,8 @@ impl Upload {
         let object = newest.name.to_string();
         let (header, ..) = bucket.header(&object).await?;
         let has_led_since = led_until_ms.is_some_and(|until| until > header.taken_ms);
-        let (own, is_same) = (
-            self.label.position,
-            header.fingerprint == self.label.fingerprint,
-        );
+        let own = self.label.position;
+        let is_same = header.fingerprint == self.label.fingerprint;
         let decision = last_backup(own, newest, has_led_since);
         if decision == LastBackup::Covered || is_same {
             bucket.verify(newest.name, &self.keys).await?;

@@ -156,7 +156,8 @@ impl ServerRecovery {
 
     /// This server comes last, because it restarts.
     async fn give_up(&self, survey: &Survey) -> Result<(), NodeError> {
-        let (own, mut servers) = (self.raft.status().id, survey.best_first());
+        let own = self.raft.status().id;
+        let mut servers = survey.best_first();
         servers.sort_by_key(|(server, _)| *server == own);
         for server in servers {
             self.tell(server, SurvivorStep::GiveUp).await?;
@@ -205,7 +206,8 @@ impl ServerRecovery {
     async fn remember(&self, succession: &Succession, is_due_now: bool) -> Result<(), NodeError> {
         let mut is_due = self.is_succession_due.lock().await;
         *is_due = is_due_now;
-        let (dir, succession) = (&self.dir, succession.clone());
+        let dir = &self.dir;
+        let succession = succession.clone();
         let stored = dir.work(move |dir| dir.store(SUCCESSION, &succession));
         stored.await.map_err(failed)
     }
@@ -299,13 +301,15 @@ impl ServerRecovery {
         loop {
             let status = self.raft.status();
             let asked = status.voters().map(async |voter| {
-                let (pool, addr) = (self.cluster.router.pool(), voter.peer.rpc_addr);
+                let pool = self.cluster.router.pool();
+                let addr = voter.peer.rpc_addr;
                 voter.id == status.id
                     || (call::predecessors().send(pool, addr, TIMEOUT).await)
                         .is_ok_and(|offer| offer.predecessors.merged(&record) == offer.predecessors)
             });
             let answers = join_all(asked).await;
-            let (have, all) = (answers.iter().filter(|has| **has).count(), answers.len());
+            let have = answers.iter().filter(|has| **has).count();
+            let all = answers.len();
             if have * 2 > all || all == 0 {
                 return Ok(());
             }

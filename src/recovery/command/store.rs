@@ -50,7 +50,8 @@ impl ServerRecovery {
         let Some(stores) = &self.stores else {
             return Ok(());
         };
-        let (bucket, keys) = (stores.first().await.map_err(failed)?, stores.keys());
+        let bucket = stores.first().await.map_err(failed)?;
+        let keys = stores.keys();
         if let Ok(Err(error)) = timeout(STORE_TIMEOUT, bucket.verify(*name, &keys)).await {
             let Warning { line, advice } = unusable(&error);
             return invalid(&format!("{line}. {advice}"));

@@ -85,9 +85,9 @@ impl ServerRecovery {
         step: SurvivorStep,
     ) -> Result<(), NodeError> {
         let raft = &self.raft;
-        let (Some(cluster), true) = (self.cluster.membership.cluster(), raft.status().id == to)
-        else {
-            return invalid("another server has taken this one's place");
+        let cluster = match self.cluster.membership.cluster() {
+            Some(cluster) if raft.status().id == to => cluster,
+            _ => return invalid("another server has taken this one's place"),
         };
         // The lock keeps a second command from releasing a server that is about to continue.
         let mut ledger_store = self.bootstrap.lock_ledger().await;

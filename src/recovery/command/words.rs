@@ -195,7 +195,8 @@ pub(super) fn outcome(plan: &Plan, survey: &Survey) -> String {
         Plan::Succeed {
             succession, backup, ..
         } if backup.is_some() || facts.manifest.is_some() && own != Some(succession.old) => {
-            let (old, seconds) = (succession.old, OBJECTION_TIME.as_secs());
+            let old = succession.old;
+            let seconds = OBJECTION_TIME.as_secs();
             format!("Cluster {old} will be replaced unless its leader objects within {seconds} s")
         }
         _ => "The rest follows by itself".to_owned(),

@@ -23,7 +23,8 @@ pub(super) fn name(cluster: ClusterId, last: Option<EntryId>) -> String {
 /// Copies the raft directory and the `.record` files to the subdirectory `name`, unless that
 /// already exists. The backup gets its final name only when it is complete and synced.
 pub(super) fn make(dir: &Path, name: &str) -> Result<(), DataDirError> {
-    let (whole, partial) = (dir.join(name), dir.join(format!("{name}.partial")));
+    let whole = dir.join(name);
+    let partial = dir.join(format!("{name}.partial"));
     if whole.is_dir() {
         return Ok(());
     }

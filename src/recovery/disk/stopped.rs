@@ -103,6 +103,8 @@ pub fn apply(path: &Path) -> Result<Intent, RecoverError> {
 
 /// A server with both of the ids that `peers.json` accepts.
 pub fn describe(StoredPeer { id, peer, .. }: &StoredPeer) -> String {
-    let (name, addr, node_id) = (&peer.name, peer.rpc_addr, peer.node_id);
+    let name = &peer.name;
+    let addr = peer.rpc_addr;
+    let node_id = peer.node_id;
     format!("{name} at {addr} (node id {node_id}, raft id {id})")
 }

@@ -115,7 +115,8 @@ impl<'a> Advice<'a> {
     /// The warning of a server that does not serve. It names the repair, or else the command, whose
     /// plan explains the choices.
     pub(super) fn waiting(&self, cause: &Cause) -> Warning {
-        let (line, old) = (self.line(cause), self.manifest.cluster);
+        let line = self.line(cause);
+        let old = self.manifest.cluster;
         let role = self.observed.member.as_ref().map(|member| member.role);
         let general = match role {
             None => Warning::new(

@@ -141,7 +141,8 @@ pub(super) async fn load_backup<T: Send + 'static>(
             info!(target: "agent.backup", downloaded_mib = bytes >> 20, "reading the backup");
         }
     };
-    let (object, keys) = (name.to_string(), stores.keys());
+    let object = name.to_string();
+    let keys = stores.keys();
     let (packed, _) = bucket.fetch(&object, &keys, Vec::new(), progress).await?;
     let decode = move || archive::load(packed.as_slice()).map(|backup| prepare(backup.state.0));
     let stopped = || BucketError::store("the agent is stopping");
@@ -162,7 +163,8 @@ impl Successor<'_> {
         let warnings = &self.recovery.warnings;
         let mut is_claimed = false;
         // When the last step has failed, and when the present series of failures began.
-        let (mut failed_at, mut sound_at) = (None::<Instant>, Instant::now());
+        let mut failed_at = None::<Instant>;
+        let mut sound_at = Instant::now();
         loop {
             // The hold has its own warning.
             while self.recovery.backups.may_be_replaced() {
@@ -272,7 +274,8 @@ impl Successor<'_> {
         let name = manifest.backup.ok_or_else(missing)?.name;
         let is_complete = manifest.complete_backup == Some(name)
             && !self.has_met_stranger(&manifest, name.cluster);
-        let (url, index) = (bucket.url(name), manifest.index);
+        let url = bucket.url(name);
+        let index = manifest.index;
         info!(target: "agent.backup", url, "restoring the backup");
         let advance = move |mut state: State| {
             state.advance_to(index);

@@ -74,7 +74,8 @@ impl Datacenters {
     }
 
     fn prove(&self, context: &[u8], nonce: u64) -> Option<Vec<u8>> {
-        let (keys, mut proof) = (self.inputs.gossip.keys()?, Vec::new());
+        let keys = self.inputs.gossip.keys()?;
+        let mut proof = Vec::new();
         keys.own()
             .encrypt(context, &nonce.to_be_bytes(), &mut proof)?;
         Some(proof)
@@ -165,7 +166,8 @@ impl Datacenters {
         if !has_key && !is_known && !self.is_certified() {
             return Err(Rejection::Key);
         }
-        let (servers, now) = (self.own_servers(false), self.started.elapsed());
+        let servers = self.own_servers(false);
+        let now = self.started.elapsed();
         let listing = self.table(|table| {
             let judged = table.judge(own, claim);
             // A second cluster of one name is called back too, so that this side can warn of it.
@@ -231,7 +233,8 @@ impl Datacenters {
             Ok(welcome) => welcome,
             Err(rejection) => return Err(Failure::Theirs(greeting.name, rejection)),
         };
-        let (claim, now_ms) = (&welcome.claim, self.inputs.host.now_ms());
+        let claim = &welcome.claim;
+        let now_ms = self.inputs.host.now_ms();
         let is_trusted = has_key || self.is_certified();
         let admitted = self.update(|table, now| {
             if !is_trusted && !table.expects(claim, to.addr) {

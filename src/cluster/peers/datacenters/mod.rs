@@ -229,7 +229,8 @@ impl Datacenters {
 
     /// The other live servers that can have a table.
     fn live_neighbours(&self) -> Vec<Member> {
-        let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
+        let members = self.inputs.gossip.servers();
+        let own = self.inputs.gossip.own();
         other_servers(&members, own.node_id)
             .filter(|server| server.info.cluster.is_some())
             .cloned()
@@ -272,7 +273,8 @@ impl Datacenters {
     /// The servers of this cluster, with their WAN addresses. One whose address is not known yet
     /// keeps its LAN address if `has_all`, and is left out otherwise.
     fn own_servers(&self, has_all: bool) -> Vec<Member> {
-        let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
+        let members = self.inputs.gossip.servers();
+        let own = self.inputs.gossip.own();
         let neighbours = lock(&self.neighbours);
         let servers = members.iter().filter_map(|member| {
             let lan = member.info.server()?.rpc_addr;
@@ -414,7 +416,8 @@ impl Datacenters {
         if !invites && !asks_all {
             return Vec::new();
         }
-        let (members, others) = (self.inputs.gossip.servers(), self.live_neighbours());
+        let members = self.inputs.gossip.servers();
+        let others = self.live_neighbours();
         let mut neighbours = lock(&self.neighbours);
         let is_member = |id: &NodeId| members.iter().any(|member| member.info.node_id == *id);
         neighbours.asked.retain(|id, _| is_member(id));
@@ -459,7 +462,8 @@ impl Datacenters {
 
 /// The warning with this code. It has the advice for each kind of trouble that it lists.
 fn warning(code: WarningCode, troubles: &[ExchangeFailure]) -> Option<Warning> {
-    let (mut listed, mut advice) = (Vec::new(), Vec::new());
+    let mut listed = Vec::new();
+    let mut advice = Vec::new();
     for (kind, _, text) in WARNINGS
         .into_iter()
         .filter(|(_, raised, _)| *raised == code)

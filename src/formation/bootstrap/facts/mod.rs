@@ -79,7 +79,8 @@ impl BootstrapDriver {
         // time. If `members()` were read first, both reads could miss that cluster.
         let called = self.deps.gossip.heard_of();
         let members = self.deps.gossip.members();
-        let (bound, gate) = (ledger.bound(), self.gate());
+        let bound = ledger.bound();
+        let gate = self.gate();
         let is_needed = |peer: &Peer| {
             !(gate.is_exclusive() && is_ignored_by_restore(peer, self.settings.safety, &ledger))
         };

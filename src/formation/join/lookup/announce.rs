@@ -147,7 +147,8 @@ impl Announcement {
             response.metadata.id = query.metadata.id;
             response.queries = query.queries;
         }
-        (response.answers, response.additionals) = (answers, others);
+        response.answers = answers;
+        response.additionals = others;
         response.to_vec().ok()
     }
 }
@@ -199,7 +200,8 @@ mod tests {
 
     #[tokio::test]
     async fn mdns_lookup_finds_the_agent_only_under_its_service() {
-        let (own, other) = (query("service=_quorate._tcp"), query("service=_ipp._tcp"));
+        let own = query("service=_quorate._tcp");
+        let other = query("service=_ipp._tcp");
         let announcement = announcement(&own).unwrap();
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let addr = socket.local_addr().unwrap();

@@ -46,7 +46,8 @@ impl Attempts {
 pub(super) async fn run(cluster: &Cluster, host: &dyn Host, warnings: &Warnings) {
     let mut tick = every(TICK);
     let own = cluster.gossip.own().node_id;
-    let (mut members, mut open) = (Roster::default(), BTreeMap::new());
+    let mut members = Roster::default();
+    let mut open = BTreeMap::new();
     let mut restarts = Restarts::default();
     while cluster.is_server() {
         tick.tick().await;
@@ -82,7 +83,8 @@ pub(super) async fn run(cluster: &Cluster, host: &dyn Host, warnings: &Warnings)
             if let Some(before) = open.remove(&id)
                 && !is_reached
             {
-                let (failures, last) = (before.failures.saturating_add(1), Some(Instant::now()));
+                let failures = before.failures.saturating_add(1);
+                let last = Some(Instant::now());
                 open.insert(id, Attempts { failures, last });
             }
         }

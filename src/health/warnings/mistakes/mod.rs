@@ -41,9 +41,11 @@ pub(super) fn held_clients(cluster: &Cluster, recovery: &RecoveryStatus) -> Opti
 
 pub(super) fn same_address(cluster: &Cluster) -> Option<Warning> {
     let (node_id, at) = cluster.gossip.same_address()?;
-    let (own, members) = (cluster.gossip.own(), cluster.gossip.roster());
+    let own = cluster.gossip.own();
+    let members = cluster.gossip.roster();
     let other = &members.get(node_id)?.info;
-    let (name, addr) = (&own.name, own.gossip_addr);
+    let name = &own.name;
+    let addr = own.gossip_addr;
     (at.elapsed() < FRESH && other.gossip_addr == addr).then(|| {
         let other = &other.name;
         Warning::new(
@@ -62,7 +64,8 @@ pub(super) fn other_cluster(
     recovery: &RecoveryStatus,
     dir: &DataDir,
 ) -> Option<Warning> {
-    let (own, members) = (cluster.gossip.own(), cluster.gossip.roster());
+    let own = cluster.gossip.own();
+    let members = cluster.gossip.roster();
     met_in_gossip(cluster, formation, recovery, &own, &members)
         .or_else(|| other_datacenter(formation, dir, &own, &members))
         .or_else(|| enrolling_stranger(cluster))

@@ -40,7 +40,8 @@ fn read(text: &str) -> Result<Vec<StoredPeer>, String> {
 
 #[test]
 fn peers_are_matched_by_node_id_or_raft_id() {
-    let (one, two) = (server(1), server(2));
+    let one = server(1);
+    let two = server(2);
     let text = format!("[{}, {}]", entry(&one.peer.node_id, 1), entry(&two.id, 2));
     let peers = read(&text).unwrap();
     assert_eq!(peers[0].id, one.id);

@@ -30,7 +30,8 @@ pub(crate) async fn forecast(recovery: &ServerRecovery, inputs: &RestoreInputs, 
         return;
     }
     let witness = Witness::new(recovery, inputs, stores);
-    let (mut silent_since, mut failing_since) = (BTreeMap::new(), None::<Instant>);
+    let mut silent_since = BTreeMap::new();
+    let mut failing_since = None::<Instant>;
     loop {
         sleep(READ_INTERVAL).await;
         let manifest = lock(&backups.manifest).clone();
@@ -46,7 +47,8 @@ pub(crate) async fn forecast(recovery: &ServerRecovery, inputs: &RestoreInputs, 
         let asked = async {
             witness.ask_cloud(&manifest.servers).await?;
             // A server that is down is no leftover while it belongs to the cluster.
-            let (mut known, servers) = (witness.answering(), raft.status().peers);
+            let mut known = witness.answering();
+            let servers = raft.status().peers;
             known.extend(servers.iter().map(|server| server.peer.rpc_addr.ip()));
             witness.leftovers(&manifest, &manifest.servers, known).await
         };

@@ -140,12 +140,14 @@ impl<'a> Witness<'a> {
             .verdicts(&cloud, &own, &machines)
             .await;
         let findings = findings.map_err(unasked)?;
-        let (mut longest, mut existing) = (Duration::ZERO, Vec::new());
+        let mut longest = Duration::ZERO;
+        let mut existing = Vec::new();
         for ((server, finding), machine) in servers.iter().zip(findings).zip(machines) {
             match (finding.verdict, finding.error) {
                 (Verdict::Gone(witness), _) => longest = longest.max(witness.confirmation()),
                 (Verdict::Unknown, Some(error)) => {
-                    let (name, error) = (&server.name, chain(&error));
+                    let name = &server.name;
+                    let error = chain(&error);
                     return Err(format!("the cloud cannot tell for {name}: {error}"));
                 }
                 (Verdict::Unknown, None) => {
