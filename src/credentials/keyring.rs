@@ -2,6 +2,7 @@
 //! current that come from the servers.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,6 +42,17 @@ const REMOVAL_CHECK: FleetInterval = FleetInterval {
 /// The timeout for asking a server that gossip lists as failed. It allows one lost packet.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Why a change of the keys would not reach enough servers.
+#[derive(Debug, thiserror::Error)]
+enum ReachError {
+    #[error("cannot list the servers: {0}")]
+    Unlisted(String),
+    #[error("gossip does not reach the servers at {0}, so the others are no majority")]
+    NoMajority(String),
+    #[error("the server at {0} runs, but gossip does not reach it; repair that, or stop it")]
+    RunsUnreached(SocketAddr),
+}
+
 /// The gossip keys of the whole cluster.
 #[derive(Debug, Clone)]
 pub struct Keyring {
@@ -68,7 +80,7 @@ impl Keyring {
         {
             let own = MemberKeys {
                 member: Arc::new(gossip.own()),
-                keys: Err(why),
+                keys: Err(why.to_string()),
             };
             return KeyringReport {
                 members: vec![own],
@@ -111,28 +123,23 @@ impl Keyring {
 
     /// Fails unless gossip reaches a majority of the voters, and each one that runs. Servers take the
     /// gossip keys of a majority, or else the leader's, which could otherwise undo a change.
-    async fn reaches_servers(&self, caller: &ApiCaller) -> Result<(), String> {
+    async fn reaches_servers(&self, caller: &ApiCaller) -> Result<(), ReachError> {
         let voters = self
             .cluster
             .router
             .ask_for(self.access.identify(caller), call::peers())
             .await;
         let alive = self.cluster.router.servers();
-        let mut missing = voters.map_err(|error| format!("cannot list the servers: {error}"))?;
+        let mut missing = voters.map_err(|error| ReachError::Unlisted(error.to_string()))?;
         let all = missing.len();
         missing.retain(|voter| !alive.contains(voter));
         if !missing.is_empty() && missing.len() * 2 >= all {
-            return Err(format!(
-                "gossip does not reach the servers at {}, so the others are no majority",
-                short_list(&missing)
-            ));
+            return Err(ReachError::NoMajority(short_list(&missing)));
         }
         for server in missing {
             let asked = call::leader().send(self.cluster.router.pool(), server, SERVER_TIMEOUT);
             if asked.await.is_ok() {
-                return Err(format!(
-                    "the server at {server} runs, but gossip does not reach it; repair that, or stop it"
-                ));
+                return Err(ReachError::RunsUnreached(server));
             }
         }
         Ok(())

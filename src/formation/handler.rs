@@ -61,7 +61,7 @@ impl FormationHandler {
             has_committed: message.has_committed,
         };
         if let Err(reason) = self.bootstrap.admit(cluster, &message.message).await {
-            return failed(reason);
+            return failed(reason.to_string());
         }
         let generation = self.generations.own();
         match self.raft.handle(message.message.clone()).await {

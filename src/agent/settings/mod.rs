@@ -233,7 +233,7 @@ impl Settings {
         };
         let file = history::read_file(path).and_then(|bytes| ClusterSecret::parse(&bytes));
         let why = file.map_or_else(Some, |file| {
-            history::refusal_of_secret(data_dir, &file).map(str::to_owned)
+            history::refusal_of_secret(data_dir, &file).map(|why| why.to_string())
         });
         let warning = why.map(|why| history::unusable(next, &why));
         self.warnings.set(WarningCode::SecretFileUnusable, warning);

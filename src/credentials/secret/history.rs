@@ -8,7 +8,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use quorate_base::acl::Secret;
-use quorate_base::datadir::DataDir;
+use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::host::open_regular;
 use quorate_base::types::{Warning, chain};
 use quorate_cluster::membership::cluster_id::{Membership, is_member};
@@ -17,6 +17,23 @@ use quorate_pki::{ClusterSecret, SECRET_BYTES_MAX, Step};
 use serde::{Deserialize, Serialize};
 
 const RECORD: &str = "secret-history";
+
+/// Why a server does not go on with a secret file. The text continues a sentence that names the file.
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    #[error("is not the one that this server's cluster uses")]
+    Unrelated,
+    #[error("is from before a rotation, and would bring retired credentials back")]
+    Outdated,
+    #[error(
+        "is more than one rotation ahead of this server, and each rotation has to finish before the next"
+    )]
+    SkipsRotation,
+    #[error("cannot be compared with the last one: {}", chain(.0))]
+    Load(DataDirError),
+    #[error("cannot be recorded: {}", chain(.0))]
+    Store(DataDirError),
+}
 
 /// The digests of a secret file's management tokens.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +56,7 @@ impl History {
     }
 
     /// The step at which a server with this history goes on with `file`.
-    fn step_with(&self, file: &ClusterSecret) -> Result<Step, &'static str> {
+    fn step_with(&self, file: &ClusterSecret) -> Result<Step, HistoryError> {
         let known = Self::of(file).all;
         let active = digest(&file.active.management_token);
         let is_known = |token: &Secret| known.contains(token);
@@ -49,13 +66,11 @@ impl History {
             || self.all.first() == Some(&previous)
             || file.previous_was_stolen && self.all.contains(&previous);
         if !self.all.iter().any(is_known) {
-            Err("is not the one that this server's cluster uses")
+            Err(HistoryError::Unrelated)
         } else if !self.all.first().is_some_and(is_known) || self.retired.contains(&active) {
-            Err("is from before a rotation, and would bring retired credentials back")
+            Err(HistoryError::Outdated)
         } else if !continues {
-            Err(
-                "is more than one rotation ahead of this server, and each rotation has to finish before the next",
-            )
+            Err(HistoryError::SkipsRotation)
         } else if self.retired.contains(&previous) {
             Ok(Step::Done)
         } else if self.all.first() == Some(&active) {
@@ -66,9 +81,8 @@ impl History {
     }
 }
 
-/// Returns `file` at the step that this server has reached with it. Does blocking I/O. The error
-/// continues a sentence that names the file.
-pub fn resume(dir: &DataDir, file: &ClusterSecret) -> Result<ClusterSecret, String> {
+/// Returns `file` at the step that this server has reached with it. Does blocking I/O.
+pub fn resume(dir: &DataDir, file: &ClusterSecret) -> Result<ClusterSecret, HistoryError> {
     // A new server never trusts the previous CA, which may be stolen.
     if matches!(Membership::remembered(dir), Ok(None)) {
         return Ok(file.at(Step::Done));
@@ -76,15 +90,12 @@ pub fn resume(dir: &DataDir, file: &ClusterSecret) -> Result<ClusterSecret, Stri
     match dir.load::<History>(RECORD) {
         Ok(Some(history)) => Ok(file.at(history.step_with(file)?)),
         Ok(None) => Ok(file.clone()),
-        Err(error) => Err(format!(
-            "cannot be compared with the last one: {}",
-            chain(&error)
-        )),
+        Err(error) => Err(HistoryError::Load(error)),
     }
 }
 
 /// Call this before the server uses `file`, so that no restart takes it a step back.
-pub fn record(dir: &DataDir, file: &ClusterSecret) -> Result<(), String> {
+pub fn record(dir: &DataDir, file: &ClusterSecret) -> Result<(), HistoryError> {
     let now = History::of(file);
     if dir
         .load::<History>(RECORD)
@@ -92,12 +103,11 @@ pub fn record(dir: &DataDir, file: &ClusterSecret) -> Result<(), String> {
     {
         return Ok(());
     }
-    dir.store(RECORD, &now)
-        .map_err(|error| format!("cannot be recorded: {}", chain(&error)))
+    dir.store(RECORD, &now).map_err(HistoryError::Store)
 }
 
 /// Says why the server on this data directory would refuse `file`, in words that follow its name.
-pub fn refusal_of_secret(data_dir: &Path, file: &ClusterSecret) -> Option<&'static str> {
+pub fn refusal_of_secret(data_dir: &Path, file: &ClusterSecret) -> Option<HistoryError> {
     let history: History = DataDir::peek(data_dir, RECORD)?;
     if !is_member(data_dir) {
         return None;
@@ -106,7 +116,7 @@ pub fn refusal_of_secret(data_dir: &Path, file: &ClusterSecret) -> Option<&'stat
 }
 
 /// The error with which a server refuses to start.
-pub(crate) fn refusal_at_start(dir: &DataDir, why: &str) -> String {
+pub(crate) fn refusal_at_start(dir: &DataDir, why: &HistoryError) -> String {
     let record = dir
         .path()
         .map_or_default(|path| path.join(format!("{RECORD}.record")));
@@ -154,7 +164,11 @@ mod tests {
         let mut new = old.clone();
         let unrelated = ClusterSecret::new().unwrap();
         new.rotate(false).unwrap();
-        let step = |file| resume(&dir, file).map(|file| file.step());
+        let step = |file| {
+            resume(&dir, file)
+                .map(|file| file.step())
+                .map_err(|why| why.to_string())
+        };
         record(&dir, &old).unwrap();
         // Without a cluster, there is nothing to retire.
         assert_eq!(

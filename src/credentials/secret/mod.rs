@@ -4,7 +4,8 @@ pub mod history;
 pub mod rotation;
 mod source;
 
-use std::process::Stdio;
+use std::io;
+use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
+use self::history::HistoryError;
 use crate::access::tokens::Tokens;
 
 /// How long `secret_command` may run. Chosen: a cloud's command line tool with a few retries.
@@ -44,6 +46,43 @@ pub enum SecretError {
     Tls(#[from] TlsError),
 }
 
+/// Why `secret_command` has given no secret file.
+#[derive(Debug, thiserror::Error)]
+enum CommandError {
+    #[error("secure_join.secret_command is empty")]
+    Empty,
+    #[error("run secure_join.secret_command {command}: {why}")]
+    Failed { command: String, why: RunError },
+}
+
+/// What has gone wrong in one run of `secret_command`.
+#[derive(Debug, thiserror::Error)]
+enum RunError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("it did not end within a minute")]
+    Timeout,
+    #[error("it ended with {0}")]
+    Exit(ExitStatus),
+    #[error("its output {0}")]
+    Output(String),
+}
+
+/// Why a running server does not switch to a secret file. The text continues a sentence that names
+/// the file.
+#[derive(Debug, thiserror::Error)]
+enum SwitchError {
+    /// The file cannot be read or parsed.
+    #[error("{0}")]
+    File(String),
+    #[error("cannot be fetched: {0}")]
+    Command(CommandError),
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    #[error("cannot be used: {0}")]
+    Tls(TlsError),
+}
+
 /// Returns the settings with the secret filled in.
 pub async fn load(mut config: Config) -> Result<Config, SecretError> {
     if let Some(path) = &config.secret.file {
@@ -57,28 +96,31 @@ pub async fn load(mut config: Config) -> Result<Config, SecretError> {
     } else if !config.secret.command.0.is_empty() {
         let program = config.secret.command.shown();
         info!(target: "agent", program, "running secure_join.secret_command");
-        config.secret.content = Some(run_command(&config).await.map_err(SecretError::Unusable)?);
+        let secret = run_command(&config).await;
+        config.secret.content = Some(secret.map_err(|why| SecretError::Unusable(why.to_string()))?);
     }
     Ok(config)
 }
 
-async fn run_command(config: &Config) -> Result<ClusterSecret, String> {
+async fn run_command(config: &Config) -> Result<ClusterSecret, CommandError> {
     let command = &config.secret.command;
-    let (program, arguments) = command
-        .0
-        .split_first()
-        .ok_or("secure_join.secret_command is empty")?;
+    let (program, arguments) = command.0.split_first().ok_or(CommandError::Empty)?;
     let output = timeout(COMMAND_TIMEOUT, Box::pin(output_of(program, arguments))).await;
-    let secret = output.unwrap_or_else(|_| Err("it did not end within a minute".to_owned()));
-    secret.map_err(|why| format!("run secure_join.secret_command {}: {why}", command.shown()))
+    let secret = output.unwrap_or(Err(RunError::Timeout));
+    secret.map_err(|why| CommandError::Failed {
+        command: command.shown().to_owned(),
+        why,
+    })
 }
 
 /// The program's own errors go to this process's standard error.
-async fn output_of(program: &str, arguments: &[String]) -> Result<ClusterSecret, String> {
+async fn output_of(program: &str, arguments: &[String]) -> Result<ClusterSecret, RunError> {
     let mut command = Command::new(program);
     command.args(arguments).kill_on_drop(true);
-    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
-    let mut child = child.map_err(|error| error.to_string())?;
+    let mut child = command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .spawn()?;
     let mut bytes = Vec::new();
     if let Some(output) = child.stdout.take() {
         let mut output = output.take(SECRET_BYTES_MAX + 1);
@@ -86,16 +128,16 @@ async fn output_of(program: &str, arguments: &[String]) -> Result<ClusterSecret,
         tokio::select! {
             biased;
             read = output.read_to_end(&mut bytes) => {
-                read.map_err(|error| error.to_string())?;
+                read?;
             }
             () = ended => {}
         }
     }
-    let status = child.wait().await.map_err(|error| error.to_string())?;
+    let status = child.wait().await?;
     if !status.success() {
-        return Err(format!("it ended with {status}"));
+        return Err(RunError::Exit(status));
     }
-    ClusterSecret::parse(&bytes).map_err(|why| format!("its output {why}"))
+    ClusterSecret::parse(&bytes).map_err(RunError::Output)
 }
 
 /// Loads the certificates of the server port and of the API.
@@ -156,7 +198,7 @@ pub(crate) struct SecretInUse {
 
 impl SecretInUse {
     /// Makes a running server use another file, or another step of the same.
-    async fn switch_to(&self, file: ClusterSecret) -> Result<(), String> {
+    async fn switch_to(&self, file: ClusterSecret) -> Result<(), SwitchError> {
         let recorded = file.clone();
         self.dir
             .work(move |dir| history::record(dir, &recorded))
@@ -167,7 +209,7 @@ impl SecretInUse {
         // The chain comes first, because no other server knows the new CA yet.
         let switched = show_chain([tls, https], file.chain())
             .and_then(|()| sign(tls, https, file, self.host.now_ms()));
-        switched.map_err(|error| format!("cannot be used: {error}"))?;
+        switched.map_err(SwitchError::Tls)?;
         self.tokens.set_issued(Some(token));
         info!(target: "agent", ?step, "took a step in the rotation of the secret file");
         Ok(())

@@ -85,7 +85,7 @@ impl Rotation {
         self.secret
             .switch_to(file.at(next))
             .await
-            .map_err(|why| failed(&why))?;
+            .map_err(|why| failed(&why.to_string()))?;
         if self.local.is_leader() {
             // The new management token has to exist before any server drops the old one.
             self.local.acls.maintain(false).await;

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::rotation::Rotation;
-use super::{SecretInUse, history};
+use super::{SecretInUse, SwitchError, history};
 
 /// The pauses between two runs of `secret_command`, each of which may call a cloud.
 const USUAL_PAUSE: Duration = Duration::from_mins(15);
@@ -75,6 +75,7 @@ impl Source {
                 return;
             }
             let file = bytes.clone().and_then(|bytes| ClusterSecret::parse(&bytes));
+            let file = file.map_err(SwitchError::File);
             let taken = take(&rotation.cluster, &rotation.secret, file).await;
             self.accepted = if taken.is_ok() { bytes.ok() } else { None };
             taken
@@ -88,12 +89,14 @@ impl Source {
             self.was_slow = began.elapsed() > PATIENCE / 2;
             self.ran_at = Instant::now();
             self.is_asked = false;
-            let file = output.map_err(|why| format!("cannot be fetched: {why}"));
+            let file = output.map_err(SwitchError::Command);
             take(&rotation.cluster, &rotation.secret, file).await
         } else {
             return;
         };
-        let warning = taken.err().map(|why| history::unusable(&config, &why));
+        let warning = taken
+            .err()
+            .map(|why| history::unusable(&config, &why.to_string()));
         self.outcome = warning
             .as_ref()
             .map_or(Ok(()), |warning| Err(warning.line.clone()));
@@ -119,12 +122,11 @@ impl Source {
     }
 }
 
-/// The error continues a sentence that names the file.
 async fn take(
     cluster: &Cluster,
     secret: &SecretInUse,
-    file: Result<ClusterSecret, String>,
-) -> Result<(), String> {
+    file: Result<ClusterSecret, SwitchError>,
+) -> Result<(), SwitchError> {
     let file = file?;
     if secret
         .tls

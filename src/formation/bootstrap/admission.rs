@@ -3,11 +3,33 @@
 use std::sync::Arc;
 
 use quorate_autojoin::bootstrap::{self, Admission, LedgerState, SenderCluster};
-use quorate_base::types::chain;
+use quorate_base::types::{ClusterId, Reason, chain};
 use quorate_cluster::membership::conflicts;
 use tokio::sync::MutexGuard;
 
 use super::{BootstrapDriver, LedgerStore};
+
+/// Why this server refuses a raft message.
+#[derive(Debug, thiserror::Error)]
+pub enum AdmitError {
+    #[error("{0}")]
+    Malformed(String),
+    #[error("a recovery holds this server; run `quorate operator raft recover` there")]
+    Held,
+    #[error("not all join sources have been tried yet")]
+    SourcesUntried,
+    /// More than one cluster was found.
+    #[error("{reason}: {line}")]
+    Ambiguous { reason: Reason, line: String },
+    #[error("no member of cluster {0} is known here")]
+    UnknownCluster(ClusterId),
+    /// The ledger cannot be written.
+    #[error("{0}")]
+    Ledger(String),
+    /// The ledger rules out the sender's cluster.
+    #[error("{0}")]
+    Shut(String),
+}
 
 impl BootstrapDriver {
     /// Checks whether to accept a raft message. The error explains a rejection.
@@ -22,7 +44,7 @@ impl BootstrapDriver {
         self: &Arc<Self>,
         sender: SenderCluster,
         message: &[u8],
-    ) -> Result<(), String> {
+    ) -> Result<(), AdmitError> {
         // A message that tells nothing new must not wait for a write of the ledger.
         let is_known = |own: SenderCluster| {
             own.cluster == sender.cluster && (own.has_committed || !sender.has_committed)
@@ -33,13 +55,10 @@ impl BootstrapDriver {
         self.deps
             .raft
             .inspect(message)
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| AdmitError::Malformed(error.to_string()))?;
         let ledger_store = Arc::clone(&self.ledger_store).lock_owned().await;
         if self.is_held() {
-            return Err(
-                "a recovery holds this server; run `quorate operator raft recover` there"
-                    .to_owned(),
-            );
+            return Err(AdmitError::Held);
         }
         let has_no_cluster = *ledger_store.ledger().seat() == LedgerState::Blank;
         if has_no_cluster {
@@ -47,7 +66,7 @@ impl BootstrapDriver {
             let cluster = sender.cluster;
             let known = self.view(&ledger_store).clusters();
             if !known.contains_key(&cluster) {
-                return Err(format!("no member of cluster {cluster} is known here"));
+                return Err(AdmitError::UnknownCluster(cluster));
             }
         }
         let own = self.settings.server.raft_id;
@@ -56,8 +75,8 @@ impl BootstrapDriver {
             Admission::Adopt(next) => self
                 .write_for_peer(ledger_store, next)
                 .await
-                .map_err(|error| chain(&error)),
-            Admission::Shut(why) => Err(why.to_string()),
+                .map_err(|error| AdmitError::Ledger(chain(&error))),
+            Admission::Shut(why) => Err(AdmitError::Shut(why.to_string())),
         }
     }
 
@@ -73,11 +92,13 @@ impl BootstrapDriver {
 
     /// Returns the reason why this server must not join a cluster yet, if there is one. Either some
     /// `retry_join` entries have not been tried, or more than one cluster was found.
-    fn obstacle(&self) -> Option<String> {
+    fn obstacle(&self) -> Option<AdmitError> {
         if !*self.sources_tried.borrow() {
-            return Some("not all join sources have been tried yet".to_owned());
+            return Some(AdmitError::SourcesUntried);
         }
-        conflicts::ambiguity(&self.deps.gossip)
-            .map(|conflict| format!("{}: {}", conflict.reason, conflict.line))
+        conflicts::ambiguity(&self.deps.gossip).map(|conflict| AdmitError::Ambiguous {
+            reason: conflict.reason,
+            line: conflict.line,
+        })
     }
 }

@@ -9,7 +9,7 @@ use quorate_base::types::{Member, MemberStatus, chain, short_list};
 use quorate_directory::{Observation, Verdict};
 use quorate_discovery::{Host, Instance};
 
-use super::Witness;
+use super::{CloudError, Witness};
 
 /// What may be a server of the manifest's cluster.
 pub(super) struct Leftovers {
@@ -55,7 +55,7 @@ impl Witness<'_> {
         manifest: &Manifest,
         listed: &[Server],
         known: BTreeSet<IpAddr>,
-    ) -> Result<Leftovers, String> {
+    ) -> Result<Leftovers, CloudError> {
         let may_hold_data = |instance: &&Instance| {
             let mut hosts = instance.addresses.iter().map(|address| &address.host);
             !Verdict::of(Observation::Listed(instance)).is_gone()
@@ -65,10 +65,7 @@ impl Witness<'_> {
         for query in &self.stores.queries {
             let list = self.inputs.directory.new_list(query).await;
             if let Some(error) = list.error() {
-                return Err(format!(
-                    "retry_join cannot list all machines: {}",
-                    chain(error)
-                ));
+                return Err(CloudError::PartialList(chain(error)));
             }
             let seen = list.answer.iter().flat_map(|answer| &answer.seen);
             let instances = seen.map(|(instance, _)| instance);

@@ -25,6 +25,30 @@ use crate::server::ServerRecovery;
 /// No cloud denies a machine that has existed for this long.
 pub(super) const NEW_MACHINE_TIME: Duration = Duration::from_mins(5);
 
+/// Why the cloud cannot confirm that a cluster's machines are gone.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CloudError {
+    #[error("no cloud can confirm that, because cloud.enabled is off")]
+    Disabled,
+    #[error(
+        "no cloud can confirm that: none was detected, cloud.provider names none, and a \
+         provider's list may be filtered"
+    )]
+    Undetected,
+    #[error("the cloud cannot be asked: {0}")]
+    Request(String),
+    #[error("this server has not learnt its own machine yet")]
+    OwnMachineUnknown,
+    #[error("the cloud also denies this server's own machine")]
+    OwnMachineDenied,
+    #[error("the machine of {server} is not recorded")]
+    MachineUnrecorded { server: String },
+    #[error("the cloud cannot tell for {server}: {why}")]
+    NoVerdict { server: String, why: String },
+    #[error("retry_join cannot list all machines: {0}")]
+    PartialList(String),
+}
+
 /// Asks the cloud about the servers of a cluster.
 pub(super) struct Witness<'a> {
     recovery: &'a ServerRecovery,
@@ -59,7 +83,7 @@ impl<'a> Witness<'a> {
         let before = before.filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
         let (mut lag, existing) = match Box::pin(self.ask_cloud(servers)).await {
             Ok(answer) => answer,
-            Err(why) => return CloudReport::Unknown(why),
+            Err(why) => return CloudReport::Unknown(why.to_string()),
         };
         lock(&self.recovery.backups.existing_machines).clone_from(&existing);
         if !existing.is_empty() {
@@ -85,7 +109,9 @@ impl<'a> Witness<'a> {
         if !has_quorum {
             let listed = [servers, &manifest.servers].concat();
             let found = Box::pin(self.leftovers(manifest, &listed, self.answering())).await;
-            if let Some(why) = found.map_or_else(Some, |found| found.obstacle()) {
+            if let Some(why) =
+                found.map_or_else(|why| Some(why.to_string()), |found| found.obstacle())
+            {
                 return CloudReport::OtherMachines(why);
             }
         }
@@ -97,7 +123,7 @@ impl<'a> Witness<'a> {
     }
 
     /// Returns for how long the cloud has to repeat that the machines are gone, and the machines that it lists.
-    async fn ask_cloud(&self, servers: &[Server]) -> Result<(Duration, Vec<String>), String> {
+    async fn ask_cloud(&self, servers: &[Server]) -> Result<(Duration, Vec<String>), CloudError> {
         let Self {
             recovery, stores, ..
         } = *self;
@@ -106,9 +132,9 @@ impl<'a> Witness<'a> {
         }
         let config = &recovery.config.cloud;
         if !config.enabled {
-            return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
+            return Err(CloudError::Disabled);
         }
-        let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
+        let unasked = |error| CloudError::Request(chain(&error));
         let named = config.provider.as_deref();
         let cloud = self
             .inputs
@@ -117,21 +143,19 @@ impl<'a> Witness<'a> {
             .await;
         let cloud = cloud.map_err(|error| match config.provider {
             Some(_) => unasked(error),
-            None => {
-                "no cloud can confirm that: none was detected, cloud.provider names none, and a \
-                provider's list may be filtered"
-                    .to_owned()
-            }
+            None => CloudError::Undetected,
         })?;
         let own = self.inputs.machine.id();
         if own.id.is_empty() {
-            return Err("this server has not learnt its own machine yet".to_owned());
+            return Err(CloudError::OwnMachineUnknown);
         }
         let mut machines = Vec::new();
         for Server { name, machine, .. } in servers {
             let machine = machine.clone().filter(|known| known.cloud == cloud.name());
             let Machine { scope, id, .. } =
-                machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
+                machine.ok_or_else(|| CloudError::MachineUnrecorded {
+                    server: name.clone(),
+                })?;
             machines.push(MachineId { scope, id });
         }
         let findings = self
@@ -146,12 +170,13 @@ impl<'a> Witness<'a> {
             match (finding.verdict, finding.error) {
                 (Verdict::Gone(witness), _) => longest = longest.max(witness.confirmation()),
                 (Verdict::Unknown, Some(error)) => {
-                    let name = &server.name;
-                    let error = chain(&error);
-                    return Err(format!("the cloud cannot tell for {name}: {error}"));
+                    return Err(CloudError::NoVerdict {
+                        server: server.name.clone(),
+                        why: chain(&error),
+                    });
                 }
                 (Verdict::Unknown, None) => {
-                    return Err("the cloud also denies this server's own machine".to_owned());
+                    return Err(CloudError::OwnMachineDenied);
                 }
                 _ => existing.push(format!("{} ({})", server.name, machine.id)),
             }
