@@ -107,16 +107,16 @@ impl Successions {
         Ok(())
     }
 
-    /// Restarts a blank agent with an empty member list, which the clients of `strays` stay out of.
+    /// Restarts a blank agent with an empty member list, which the clients of `ignored` stay out of.
     pub(crate) async fn restart_ignoring(
         &self,
-        strays: &BTreeSet<ClusterId>,
+        ignored: &BTreeSet<ClusterId>,
     ) -> Result<(), DataDirError> {
-        let all = &self.cluster.membership.strays | strays;
+        let all = &self.cluster.membership.ignored_clusters | ignored;
         if !all.is_empty() {
             let stored = self
                 .dir
-                .work(move |dir| dir.store(cluster_id::STRAYS, &all));
+                .work(move |dir| dir.store(cluster_id::IGNORED_CLUSTERS, &all));
             stored.await?;
         }
         self.cluster.tasks.end_agent(End::Restart);

@@ -17,8 +17,8 @@ use super::member_log::Departures;
 pub const RECORD: &str = "cluster";
 /// Name of the record of the clusters that this agent's cluster replaces.
 pub const PREDECESSORS: &str = "predecessors";
-/// Name of the record that carries [`Membership::strays`] over a restart within the process.
-pub const STRAYS: &str = "strays";
+/// Name of the record that carries [`Membership::ignored_clusters`] over a restart within the process.
+pub const IGNORED_CLUSTERS: &str = "strays";
 
 /// Whether the agent of this data directory has joined a cluster. The agent may be running.
 pub fn is_member(data_dir: &std::path::Path) -> bool {
@@ -38,12 +38,13 @@ pub fn store_predecessors(
     Ok(all)
 }
 
-/// Reads and removes the strays, so that a later start judges them by its own store. Does blocking I/O.
-pub(crate) fn take_strays(dir: &DataDir) -> Result<BTreeSet<ClusterId>, DataDirError> {
-    let Some(strays) = dir.load(STRAYS)? else {
+/// Reads and removes the ignored clusters, so that a later start judges them by its own store.
+/// Does blocking I/O.
+pub(crate) fn take_ignored_clusters(dir: &DataDir) -> Result<BTreeSet<ClusterId>, DataDirError> {
+    let Some(ignored) = dir.load(IGNORED_CLUSTERS)? else {
         return Ok(BTreeSet::new());
     };
-    dir.remove(STRAYS).map(|()| strays)
+    dir.remove(IGNORED_CLUSTERS).map(|()| ignored)
 }
 
 /// Holds the id of the cluster that this agent belongs to. Once set, the id does not change
@@ -54,7 +55,7 @@ pub struct Membership {
     cluster: watch::Sender<Option<ClusterId>>,
     predecessors: watch::Sender<Predecessors>,
     /// The clusters whose clients this server has ignored in order to restore its store's backup.
-    pub strays: BTreeSet<ClusterId>,
+    pub ignored_clusters: BTreeSet<ClusterId>,
     /// Serialises updates, so that the values on disk and in memory agree.
     writing: Mutex<()>,
     /// Whether the agent left the cluster in its last run, and has had no leader since.
@@ -70,7 +71,7 @@ impl Membership {
             dir,
             cluster: watch::Sender::new(cluster),
             predecessors: watch::Sender::default(),
-            strays: BTreeSet::new(),
+            ignored_clusters: BTreeSet::new(),
             writing: Mutex::new(()),
             has_left: AtomicBool::new(false),
             departures: Departures::default(),
@@ -97,7 +98,7 @@ impl Membership {
 
     /// Whether the clients of `cluster` no longer keep this server from bootstrapping.
     pub fn disregards(&self, cluster: ClusterId) -> bool {
-        self.predecessors.borrow().contains(cluster) || self.strays.contains(&cluster)
+        self.predecessors.borrow().contains(cluster) || self.ignored_clusters.contains(&cluster)
     }
 
     pub fn watch_predecessors(&self) -> watch::Receiver<Predecessors> {

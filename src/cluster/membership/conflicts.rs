@@ -171,7 +171,7 @@ pub fn ambiguity(gossip: &Gossip) -> Option<Readiness> {
     if !gossip.counters().is_torn {
         return None;
     }
-    // A stray datagram is a conflict too, but does not tell its cluster.
+    // An unexpected datagram is a conflict too, but does not tell its cluster.
     latest(gossip, Duration::MAX, |seen| {
         seen.conflict.kind == ConflictKind::AmbiguousCluster && seen.conflict.is_named()
     })

@@ -54,7 +54,7 @@ impl Startup {
             awaits_keys: credentials.is_some_and(StoredCredentials::awaits_keys),
             keyring,
             predecessors: self.membership.predecessors(),
-            strays: self.membership.strays.clone(),
+            strays: self.membership.ignored_clusters.clone(),
             spread: spread(config),
             allowed: config.gossip_lan.allowed.clone(),
             prefix,

@@ -84,7 +84,7 @@ impl Startup {
         // A server gets its cluster id later, when it opens its on-disk bootstrap state.
         let cluster = if is_client { stored.cluster } else { None };
         let mut membership = Membership::new(dir.clone(), cluster);
-        membership.strays = dir.work(cluster_id::take_strays).await?;
+        membership.ignored_clusters = dir.work(cluster_id::take_ignored_clusters).await?;
         membership
             .has_left
             .store(stored.has_left, Ordering::Relaxed);

@@ -256,7 +256,7 @@ impl ServerAdmission {
 
 impl StoredMembers for ServerAdmission {
     /// Only the leader gives a node this check, so external nodes do not count. Neither do failed
-    /// clients, because clouds give their public addresses to strangers.
+    /// clients, because clouds give their public addresses to other customers.
     fn has_one_at(&self, ip: IpAddr) -> bool {
         let state = self.inputs.raft.shared_state();
         let mut nodes = state.nodes_at(ip);

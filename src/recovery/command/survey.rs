@@ -142,7 +142,9 @@ impl ServerRecovery {
             has_data: state.key_count() > 0 || state.restore_index() > 0,
         };
         let facts = &mut survey.facts;
-        facts.strangers.clone_from(&self.cluster.membership.strays);
+        facts
+            .strangers
+            .clone_from(&self.cluster.membership.ignored_clusters);
         facts.strangers.extend(enrolling(&self.cluster));
         facts.strangers.extend(met(&self.cluster).into_values());
         facts.strangers.remove(&cluster);

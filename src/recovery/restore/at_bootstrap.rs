@@ -273,7 +273,7 @@ impl Successor<'_> {
         }
         let name = manifest.backup.ok_or_else(missing)?.name;
         let is_complete = manifest.complete_backup == Some(name)
-            && !self.has_met_stranger(&manifest, name.cluster);
+            && !self.has_met_foreign_cluster(&manifest, name.cluster);
         let url = bucket.url(name);
         let index = manifest.index;
         info!(target: "agent.backup", url, "restoring the backup");
@@ -311,10 +311,10 @@ impl Successor<'_> {
 
     /// Whether this server has ignored or let in the clients of a cluster that the store does not know,
     /// and which may have had later writes than the `restored` one.
-    fn has_met_stranger(&self, manifest: &Manifest, restored: ClusterId) -> bool {
+    fn has_met_foreign_cluster(&self, manifest: &Manifest, restored: ClusterId) -> bool {
         let membership = &self.recovery.cluster.membership;
         let mut met = membership.predecessors().clusters();
-        met.extend(&membership.strays);
+        met.extend(&membership.ignored_clusters);
         met.into_iter()
             .any(|other| !manifest.knows(other) && !restored.succeeds(other))
     }

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::at_bootstrap::RestoreInputs;
-use super::cloud::Witness;
+use super::cloud::CloudCheck;
 use super::partners::peers;
 use super::role::Roles;
 use crate::server::ServerRecovery;
@@ -42,7 +42,7 @@ pub(crate) struct Observer<'a> {
     settings: &'a watch::Receiver<Arc<Config>>,
     /// `None` on a blank server.
     pub(super) roles: Option<Roles<'a>>,
-    witness: Witness<'a>,
+    cloud_check: CloudCheck<'a>,
     /// The revoked nodes of the backup that was read last.
     pub(super) revoked: Option<(Name, Vec<Record>)>,
     challenges: Challenges,
@@ -62,7 +62,7 @@ impl<'a> Observer<'a> {
             stores,
             settings: &inputs.settings,
             roles,
-            witness: Witness::new(recovery, inputs, stores),
+            cloud_check: CloudCheck::new(recovery, inputs, stores),
             revoked: None,
             challenges: Challenges::default(),
             exclusive: None,
@@ -84,7 +84,7 @@ impl<'a> Observer<'a> {
         let mut asked = None;
         for _ in 0..WRITES_MAX {
             let read_at = Instant::now();
-            // A successor is in the manifest before it exists, so this order never takes it for a stray.
+            // A successor is in the manifest before it exists, so this order never takes it for a foreign cluster.
             let heard = match self.roles {
                 Some(_) => BTreeSet::new(),
                 None => self.recovery.successions.heard_from_clients().await,
@@ -130,7 +130,7 @@ impl<'a> Observer<'a> {
                 (Stage::AskCloud(servers), Some(manifest)) => {
                     let report = match asked.take().filter(|(known, _)| *known == servers) {
                         Some((_, report)) => report,
-                        None => Box::pin(self.witness.report(manifest, &servers)).await,
+                        None => Box::pin(self.cloud_check.report(manifest, &servers)).await,
                     };
                     let is_manual =
                         observed.member.is_none() && !self.stores.config.restores_unattended();
@@ -244,7 +244,7 @@ impl<'a> Observer<'a> {
 
     /// What the cloud and the leaders have said in one outage says nothing about the next.
     pub(super) fn end_outage(&mut self) {
-        self.witness.forget();
+        self.cloud_check.forget();
         self.challenges = Challenges::default();
     }
 }

@@ -29,7 +29,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// How long a backup counts as verified, or as damaged, before it is downloaded again.
 const VERDICT_TTL: Duration = Duration::from_mins(2);
 /// Bounds the record of the ignored clusters, and the restarts that they cause.
-const STRAYS_MAX: usize = 256;
+const IGNORED_CLUSTERS_MAX: usize = 256;
 
 /// The size of a backup, or what is wrong with it.
 type Verdict = Result<u64, BucketError>;
@@ -119,8 +119,8 @@ impl<'a> UninitialisedServer<'a> {
         let (backup, index, manifest) = match (stage, &observed.manifest) {
             (Stage::Idle, _) => return Ok(Gate::Open),
             (Stage::Restore { backup, index }, Some(manifest)) => (backup, index, manifest),
-            (Stage::Ignore(strays), _) => {
-                return self.ignore(&strays).await.map_err(with_backup);
+            (Stage::Ignore(ignored), _) => {
+                return self.ignore(&ignored).await.map_err(with_backup);
             }
             (Stage::Blocked(Cause::EmptyStore), _) => {
                 return Err(Wait {
@@ -155,18 +155,20 @@ impl<'a> UninitialisedServer<'a> {
     }
 
     /// Restarts this server without the clients of these clusters.
-    async fn ignore(&self, strays: &BTreeSet<ClusterId>) -> Result<Gate, Warning> {
-        let clusters = short_list(strays);
-        if (&self.recovery.cluster.membership.strays | strays).len() > STRAYS_MAX {
+    async fn ignore(&self, ignored: &BTreeSet<ClusterId>) -> Result<Gate, Warning> {
+        let clusters = short_list(ignored);
+        if (&self.recovery.cluster.membership.ignored_clusters | ignored).len()
+            > IGNORED_CLUSTERS_MAX
+        {
             return Err(Warning::new(
                 format!(
-                    "clients of more than {STRAYS_MAX} other clusters call this server, such as {clusters}"
+                    "clients of more than {IGNORED_CLUSTERS_MAX} other clusters call this server, such as {clusters}"
                 ),
                 "Stop those clients or correct their retry_join, and restart this server.",
             ));
         }
         warn!(target: "agent.backup", clusters, "ignoring clients of other clusters than the store's");
-        let restarted = self.recovery.successions.restart_ignoring(strays).await;
+        let restarted = self.recovery.successions.restart_ignoring(ignored).await;
         restarted.map_err(|error| unwritable(&error))?;
         Ok(Gate::Closed)
     }

@@ -68,7 +68,7 @@ pub(super) fn other_cluster(
     let members = cluster.gossip.roster();
     met_in_gossip(cluster, formation, recovery, &own, &members)
         .or_else(|| other_datacenter(formation, dir, &own, &members))
-        .or_else(|| enrolling_stranger(cluster))
+        .or_else(|| enrolling_from_foreign_cluster(cluster))
 }
 
 /// An agent of another cluster that was met recently, or that a join source still leads to.
@@ -169,7 +169,7 @@ fn advice_for_server(
              other lacks. If these servers have restored an old copy of the store, give all of them \
              the right backup.url. Then run `{RECOVER}` here."
         ),
-        None if cluster.membership.strays.contains(&theirs) => format!(
+        None if cluster.membership.ignored_clusters.contains(&theirs) => format!(
             "The store does not know that cluster, so its clients stay out. Correct their `retry_join`, \
              or let them in with `{RECOVER}` here. If it had the newer data, correct backup.url."
         ),
@@ -225,7 +225,7 @@ fn has_live_member_at(members: &Roster, addr: SocketAddr) -> bool {
         .any(|member| member.info.gossip_addr == addr && member.status == MemberStatus::Alive)
 }
 
-fn enrolling_stranger(cluster: &Cluster) -> Option<Warning> {
+fn enrolling_from_foreign_cluster(cluster: &Cluster) -> Option<Warning> {
     let theirs = issuer(cluster)?.joiners.other_cluster(FRESH)?;
     let advice = match cluster.membership.cluster() {
         Some(ours) if has_caught_up(theirs, ours) => {

@@ -10,7 +10,7 @@ use quorate_base::types::Warning;
 use quorate_server::serve::backups::Stores;
 use tokio::time::{Instant, sleep};
 
-use super::Witness;
+use super::CloudCheck;
 use super::leftovers::Leftovers;
 use crate::restore::advice::NEEDS_OPERATOR;
 use crate::restore::at_bootstrap::RestoreInputs;
@@ -29,7 +29,7 @@ pub(crate) async fn forecast(recovery: &ServerRecovery, inputs: &RestoreInputs, 
     if !backups.obeys_store || !recovery.config.cloud.enabled {
         return;
     }
-    let witness = Witness::new(recovery, inputs, stores);
+    let cloud_check = CloudCheck::new(recovery, inputs, stores);
     let mut silent_since = BTreeMap::new();
     let mut failing_since = None::<Instant>;
     loop {
@@ -45,12 +45,14 @@ pub(crate) async fn forecast(recovery: &ServerRecovery, inputs: &RestoreInputs, 
             }
         };
         let asked = async {
-            witness.ask_cloud(&manifest.servers).await?;
+            cloud_check.ask_cloud(&manifest.servers).await?;
             // A server that is down is no leftover while it belongs to the cluster.
-            let mut known = witness.answering();
+            let mut known = cloud_check.answering();
             let servers = raft.status().peers;
             known.extend(servers.iter().map(|server| server.peer.rpc_addr.ip()));
-            witness.leftovers(&manifest, &manifest.servers, known).await
+            cloud_check
+                .leftovers(&manifest, &manifest.servers, known)
+                .await
         };
         let warning = match Box::pin(asked).await {
             Ok(found) => {

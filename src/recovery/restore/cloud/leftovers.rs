@@ -9,7 +9,7 @@ use quorate_base::types::{Member, MemberStatus, chain, short_list};
 use quorate_directory::{Observation, Verdict};
 use quorate_discovery::{Host, Instance};
 
-use super::{CloudError, Witness};
+use super::{CloudCheck, CloudError};
 
 /// What may be a server of the manifest's cluster.
 pub(super) struct Leftovers {
@@ -47,7 +47,7 @@ impl Leftovers {
     }
 }
 
-impl Witness<'_> {
+impl CloudCheck<'_> {
     /// Leaves out the `listed` servers, and the machines with a `known` address. Fails if a join source
     /// cannot list all machines.
     pub(super) async fn leftovers(

@@ -50,7 +50,7 @@ pub(super) enum CloudError {
 }
 
 /// Asks the cloud about the servers of a cluster.
-pub(super) struct Witness<'a> {
+pub(super) struct CloudCheck<'a> {
     recovery: &'a ServerRecovery,
     inputs: &'a RestoreInputs,
     stores: &'a Stores,
@@ -58,7 +58,7 @@ pub(super) struct Witness<'a> {
     gone: Option<(Vec<Server>, Instant)>,
 }
 
-impl<'a> Witness<'a> {
+impl<'a> CloudCheck<'a> {
     pub(super) fn new(
         recovery: &'a ServerRecovery,
         inputs: &'a RestoreInputs,
@@ -168,7 +168,7 @@ impl<'a> Witness<'a> {
         let mut existing = Vec::new();
         for ((server, finding), machine) in servers.iter().zip(findings).zip(machines) {
             match (finding.verdict, finding.error) {
-                (Verdict::Gone(witness), _) => longest = longest.max(witness.confirmation()),
+                (Verdict::Gone(evidence), _) => longest = longest.max(evidence.confirmation()),
                 (Verdict::Unknown, Some(error)) => {
                     return Err(CloudError::NoVerdict {
                         server: server.name.clone(),
