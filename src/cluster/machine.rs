@@ -1,4 +1,4 @@
-//! What the agent knows about its own machine. The tasks in `cloud` keep it up to date.
+//! What the agent knows about its own machine. The agent's cloud tasks keep it up to date.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -56,11 +56,11 @@ impl FormationHandler {
         {
             return failed(stale.to_string());
         }
-        let cluster = SenderCluster {
+        let sender = SenderCluster {
             cluster: message.cluster,
             has_committed: message.has_committed,
         };
-        if let Err(reason) = self.bootstrap.admit(cluster, &message.message).await {
+        if let Err(reason) = self.bootstrap.admit(sender, &message.message).await {
             return failed(reason.to_string());
         }
         let generation = self.generations.own();

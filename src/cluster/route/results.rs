@@ -1,4 +1,5 @@
-//! Fetches the result of a read from the server that holds it: see `serve::transfers`.
+//! Fetches the result of a read from the server that holds it: see
+//! `quorate_server::serve::transfers`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -33,7 +33,7 @@ struct Stopped<'a> {
     recovery: &'a ServerRecovery,
     raft: &'a Raft,
     stores: &'a Stores,
-    cluster: ClusterId,
+    cluster_id: ClusterId,
     /// Raft's status just before the shutdown.
     before: &'a Status,
     /// When a quorum last confirmed this server, if it has stopped as the leader.
@@ -46,7 +46,7 @@ struct Stopped<'a> {
 impl ServerRecovery {
     /// Call this once raft has shut down. `before` is its status from just before that.
     pub(crate) async fn take_last_backup(&self, before: &Status, before_ms: u64) {
-        let (Some(stores), Some(cluster)) = (&self.stores, self.cluster.membership.cluster())
+        let (Some(stores), Some(cluster_id)) = (&self.stores, self.cluster.membership.cluster())
         else {
             return;
         };
@@ -61,7 +61,7 @@ impl ServerRecovery {
                 recovery: self,
                 raft: &self.raft,
                 stores,
-                cluster,
+                cluster_id,
                 before,
                 led_until_ms: quorum_age.map(|age| before_ms.saturating_sub(millis(age))),
                 last_entry: self.last_entry().await,
@@ -163,7 +163,8 @@ impl Stopped<'_> {
     ) -> Result<(), BucketError> {
         let attempt = async || {
             let bucket = self.stores.open(location).await?;
-            let stored = upload.store_last(&bucket, self.cluster, self.led_until_ms, has_manifest);
+            let stored =
+                upload.store_last(&bucket, self.cluster_id, self.led_until_ms, has_manifest);
             let backup = stored.await?;
             if has_manifest {
                 self.note_stop(Some(backup)).await?;
@@ -201,11 +202,11 @@ impl Stopped<'_> {
         // The store may have been down when the leader wanted to list the latest servers.
         let peers = self.raft.status().peers;
         let servers: Vec<_> = peers.iter().map(|peer| describe(self.raft, peer)).collect();
-        let note = |manifest: &mut Manifest| manifest.note_stop(self.cluster, &stop, &servers);
+        let note = |manifest: &mut Manifest| manifest.note_stop(self.cluster_id, &stop, &servers);
         self.stores
             .first()
             .await?
-            .change_manifest(self.cluster, note)
+            .change_manifest(self.cluster_id, note)
             .await
     }
 }

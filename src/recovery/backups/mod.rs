@@ -34,7 +34,7 @@ pub(crate) struct Backups {
     status: Arc<BackupStatus>,
     raft: Raft,
     raft_view: watch::Receiver<RaftView>,
-    cluster: watch::Receiver<Option<ClusterId>>,
+    cluster_id: watch::Receiver<Option<ClusterId>>,
     predecessors: watch::Receiver<Predecessors>,
     gossip: Gossip,
     pool: Pool,
@@ -51,7 +51,7 @@ impl Backups {
             raft: server.raft.clone(),
             status: Arc::clone(&server.backups),
             raft_view: cluster.raft_view.clone(),
-            cluster: cluster.membership.watch(),
+            cluster_id: cluster.membership.watch(),
             predecessors: cluster.membership.watch_predecessors(),
             gossip: cluster.gossip.clone(),
             pool: cluster.router.pool().clone(),
@@ -79,9 +79,9 @@ impl Backups {
     /// Waits until this server leads, and returns its cluster.
     async fn leading(&self) -> Option<ClusterId> {
         let mut view = self.raft_view.clone();
-        let mut cluster = self.cluster.clone();
-        let cluster = *cluster.wait_for(Option::is_some).await.ok()?;
+        let mut ids = self.cluster_id.clone();
+        let cluster_id = *ids.wait_for(Option::is_some).await.ok()?;
         view.wait_for(|view| view.is_leader).await.ok()?;
-        cluster
+        cluster_id
     }
 }

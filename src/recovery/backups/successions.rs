@@ -16,8 +16,8 @@ const READ_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Shows that this cluster has begun from a backup, until the record is old or deleted.
 pub(super) async fn show_restore(backups: &Backups) -> Option<()> {
-    let mut cluster = backups.cluster.clone();
-    let cluster = (*cluster.wait_for(Option::is_some).await.ok()?)?;
+    let mut ids = backups.cluster_id.clone();
+    let cluster = (*ids.wait_for(Option::is_some).await.ok()?)?;
     while backups.status.state().is_successor {
         sleep(Duration::from_millis(500)).await;
     }

@@ -89,8 +89,8 @@ impl ServerRecovery {
         if let Err(error) = Box::pin(self.read_store(&mut survey)).await {
             survey.facts.store_error = Some(error.to_string());
         }
-        if let Some(cluster) = self.cluster.membership.cluster() {
-            Box::pin(self.ask_servers(cluster, &mut survey)).await;
+        if let Some(cluster_id) = self.cluster.membership.cluster() {
+            Box::pin(self.ask_servers(cluster_id, &mut survey)).await;
         } else {
             let servers = self.cluster.gossip.servers();
             let alive = alive_servers(&servers).map(|(server, _)| &server.info);
@@ -124,16 +124,16 @@ impl ServerRecovery {
         Ok(())
     }
 
-    async fn ask_servers(&self, cluster: ClusterId, survey: &mut Survey) {
+    async fn ask_servers(&self, cluster_id: ClusterId, survey: &mut Survey) {
         let raft = &self.raft;
         let backups = &self.backups;
         let state = raft.shared_state();
         let contacts = Box::pin(contacts(&self.cluster, raft)).await;
         let mut member = Member {
-            cluster,
+            cluster: cluster_id,
             servers: self.describe_data().await.into_iter().collect(),
             unasked: Vec::new(),
-            successor: successor(cluster, &contacts),
+            successor: successor(cluster_id, &contacts),
             others: BTreeSet::new(),
             has_moved: backups.state().has_moved,
             is_fenced: backups.state().is_fenced,
@@ -147,12 +147,12 @@ impl ServerRecovery {
             .clone_from(&self.cluster.membership.ignored_clusters);
         facts.strangers.extend(enrolling(&self.cluster));
         facts.strangers.extend(met(&self.cluster).into_values());
-        facts.strangers.remove(&cluster);
+        facts.strangers.remove(&cluster_id);
         for Contact { addr, offer } in contacts {
             let Some(theirs) = offer.cluster else {
                 continue;
             };
-            if theirs != cluster {
+            if theirs != cluster_id {
                 facts.strangers.remove(&theirs);
                 member.others.insert(theirs);
                 if !facts.released.contains(&theirs) {
@@ -168,7 +168,7 @@ impl ServerRecovery {
                         .servers
                         .iter()
                         .any(|one| one.raft_id == found.raft_id) => {}
-                Ok(found) if found.cluster == cluster => {
+                Ok(found) if found.cluster == cluster_id => {
                     survey.addresses.insert(found.raft_id, addr);
                     member.servers.push(found);
                 }

@@ -30,7 +30,7 @@ impl ServerRecovery {
     /// `None` unless this server has a cluster.
     pub(crate) async fn describe_data(&self) -> Option<Survivor> {
         let raft = &self.raft;
-        let cluster = self.cluster.membership.cluster()?;
+        let cluster_id = self.cluster.membership.cluster()?;
         let state = match raft.status().leader {
             Some(_) => raft.shared_state(),
             None => Arc::new(last_state(&self.dir, raft).await),
@@ -40,7 +40,7 @@ impl ServerRecovery {
         let status = raft.status();
         let voters = status.voters();
         Some(Survivor {
-            cluster,
+            cluster: cluster_id,
             raft_id: status.id,
             name: self.config.node_name.to_string(),
             position: position(&state, raft),
@@ -85,8 +85,8 @@ impl ServerRecovery {
         step: SurvivorStep,
     ) -> Result<(), NodeError> {
         let raft = &self.raft;
-        let cluster = match self.cluster.membership.cluster() {
-            Some(cluster) if raft.status().id == to => cluster,
+        let cluster_id = match self.cluster.membership.cluster() {
+            Some(cluster_id) if raft.status().id == to => cluster_id,
             _ => return invalid("another server has taken this one's place"),
         };
         // The lock keeps a second command from releasing a server that is about to continue.
@@ -111,7 +111,7 @@ impl ServerRecovery {
                     _ => return invalid("this server is not held, or has no data directory"),
                 };
                 let last = status.last_log.or(status.snapshot);
-                let mut intent = Intent::alone(cluster, to, own.peer.clone(), last);
+                let mut intent = Intent::alone(cluster_id, to, own.peer.clone(), last);
                 if let Some(later) = later {
                     intent.to = later.successor(rand::random());
                 }
@@ -124,10 +124,10 @@ impl ServerRecovery {
                     store_predecessors(dir, &Predecessors::of_all(later, true))
                 });
                 stored.await.map_err(failed)?;
-                warn!(target: "agent", cluster_id = %cluster, "restarting to continue the cluster from this server's data");
+                warn!(target: "agent", cluster_id = %cluster_id, "restarting to continue the cluster from this server's data");
                 self.cluster.tasks.end_agent(End::Restart);
             }
-            SurvivorStep::GiveUp => self.give_up_data(cluster).await.map_err(failed)?,
+            SurvivorStep::GiveUp => self.give_up_data(cluster_id).await.map_err(failed)?,
             SurvivorStep::SkipIndexes(clusters) => {
                 drop(ledger_store);
                 let step = RestoreStep::Skip(clusters);
@@ -149,17 +149,17 @@ impl ServerRecovery {
         if !may_follow {
             return Ok(());
         }
-        let Some(cluster) = self.cluster.membership.cluster() else {
+        let Some(cluster_id) = self.cluster.membership.cluster() else {
             return Ok(());
         };
         if is_held {
             self.warnings.set(WarningCode::RestoreWaiting, Some(held()));
         }
         let contacts = contacts(&self.cluster, raft).await;
-        if let Some(next) = successor(cluster, &contacts)
-            && (is_held || self.is_covered(raft, cluster, next, &contacts).await)
+        if let Some(next) = successor(cluster_id, &contacts)
+            && (is_held || self.is_covered(raft, cluster_id, next, &contacts).await)
         {
-            self.give_up_data(cluster).await?;
+            self.give_up_data(cluster_id).await?;
         }
         Ok(())
     }
@@ -172,10 +172,10 @@ impl ServerRecovery {
         next: ClusterId,
         contacts: &[Contact],
     ) -> bool {
-        let of = |cluster| {
+        let of = |cluster_id| {
             contacts
                 .iter()
-                .filter(move |server| server.offer.cluster == Some(cluster))
+                .filter(move |server| server.offer.cluster == Some(cluster_id))
         };
         let pool = self.cluster.router.pool().without_cluster();
         let asked = of(next).map(|server| call::survivor().send(&pool, server.addr, TIMEOUT));
@@ -190,11 +190,14 @@ impl ServerRecovery {
     }
 
     /// Restarts as a new server. The start keeps the raft data in a folder.
-    pub(crate) async fn give_up_data(&self, cluster: ClusterId) -> Result<(), DataDirError> {
+    pub(crate) async fn give_up_data(&self, cluster_id: ClusterId) -> Result<(), DataDirError> {
         let raft_id = self.raft.status().id;
-        let handed_over = HandedOver { cluster, raft_id };
+        let handed_over = HandedOver {
+            cluster: cluster_id,
+            raft_id,
+        };
         self.dir.work(move |dir| handed_over.store(dir)).await?;
-        warn!(target: "agent", cluster_id = %cluster, "setting this server's data aside; restarting to join the successor");
+        warn!(target: "agent", cluster_id = %cluster_id, "setting this server's data aside; restarting to join the successor");
         self.cluster.tasks.end_agent(End::Restart);
         Ok(())
     }

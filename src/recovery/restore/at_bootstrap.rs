@@ -70,13 +70,13 @@ pub(crate) async fn run(
         conflicts::sources_tried(recovery.cluster.evidence.clone()).await;
         UninitialisedServer::new(observer(None)).run(&gate).await;
     };
-    let mut cluster = recovery.cluster.membership.watch();
-    let cluster = tokio::select! {
+    let mut ids = recovery.cluster.membership.watch();
+    let cluster_id = tokio::select! {
         biased;
-        Ok(cluster) = cluster.wait_for(Option::is_some) => *cluster,
+        Ok(id) = ids.wait_for(Option::is_some) => *id,
         () = Box::pin(blank) => None,
     };
-    let Some(cluster) = cluster else { return };
+    let Some(cluster_id) = cluster_id else { return };
     let restore = async {
         if !recovery.backups.state().is_successor {
             return;
@@ -86,24 +86,24 @@ pub(crate) async fn run(
                 recovery: &recovery,
                 stores,
                 raft,
-                cluster,
+                cluster: cluster_id,
             };
             successor.run().await;
         }
         recovery.backups.update(|state| state.is_successor = false);
-        hold::show(&recovery, cluster);
+        hold::show(&recovery, cluster_id);
         on_restored();
     };
     let watch = async {
-        hold::await_machine(&recovery, cluster).await;
-        let roles = Roles::new(&recovery, raft, cluster);
-        Watcher::new(observer(Some(roles)), raft, cluster)
+        hold::await_machine(&recovery, cluster_id).await;
+        let roles = Roles::new(&recovery, raft, cluster_id);
+        Watcher::new(observer(Some(roles)), raft, cluster_id)
             .run()
             .await;
     };
     tokio::join!(
         Box::pin(restore),
-        Box::pin(hold::run(&recovery, raft, cluster)),
+        Box::pin(hold::run(&recovery, raft, cluster_id)),
         Box::pin(watch),
         Box::pin(forecast(&recovery, &inputs, stores))
     );

@@ -40,31 +40,31 @@ pub async fn load_state(
     startup: &Startup,
     backups: &BackupStatus,
 ) -> Result<(), DataDirError> {
-    let cluster = startup.membership.cluster();
+    let cluster_id = startup.membership.cluster();
     let mut loaded = RestoreState::default();
     if config.backup.has_store() {
         // A blank server may be about to join a successor that has not restored its backup yet.
         loaded.is_successor =
-            cluster.is_none() || startup.membership.predecessors().held().is_some();
+            cluster_id.is_none() || startup.membership.predecessors().held().is_some();
     }
-    if config.backup.obeys_store() && cluster.is_some() {
+    if config.backup.obeys_store() && cluster_id.is_some() {
         let has_served = startup.dir.work(last_machine).await?.is_some();
         loaded.has_moved = has_served && config.cloud.enabled;
-        loaded.is_fenced = startup.dir.work(|dir| dir.load(FENCE)).await? == cluster;
+        loaded.is_fenced = startup.dir.work(|dir| dir.load(FENCE)).await? == cluster_id;
     }
     backups.update(|state| *state = loaded);
     Ok(())
 }
 
-pub(super) async fn set_fenced(recovery: &ServerRecovery, cluster: ClusterId, is_fenced: bool) {
+pub(super) async fn set_fenced(recovery: &ServerRecovery, cluster_id: ClusterId, is_fenced: bool) {
     recovery.backups.update(|state| state.is_fenced = is_fenced);
     if is_fenced {
-        warn!(target: "agent.backup", cluster_id = %cluster, "the store records that this cluster was given up; no longer serving");
+        warn!(target: "agent.backup", cluster_id = %cluster_id, "the store records that this cluster was given up; no longer serving");
     }
-    show(recovery, cluster);
+    show(recovery, cluster_id);
     let stored = recovery.dir.work(move |dir| {
         if is_fenced {
-            dir.store(FENCE, &cluster)
+            dir.store(FENCE, &cluster_id)
         } else {
             dir.remove(FENCE)
         }
@@ -75,15 +75,15 @@ pub(super) async fn set_fenced(recovery: &ServerRecovery, cluster: ClusterId, is
 }
 
 /// Raises or clears the warning of a hold, until the store has named a cause.
-pub(super) fn show(recovery: &ServerRecovery, cluster: ClusterId) {
+pub(super) fn show(recovery: &ServerRecovery, cluster_id: ClusterId) {
     let why = "asking the other servers and the store";
-    let warning = advice::held(cluster, recovery.backups.state().is_fenced, &why);
+    let warning = advice::held(cluster_id, recovery.backups.state().is_fenced, &why);
     let warning = recovery.backups.may_be_replaced().then_some(warning);
     recovery.warnings.set(WarningCode::RestoreWaiting, warning);
 }
 
 /// Gives the cloud a moment to name this machine, so that an ordinary restart does not look like a move.
-pub(super) async fn await_machine(recovery: &ServerRecovery, cluster: ClusterId) {
+pub(super) async fn await_machine(recovery: &ServerRecovery, cluster_id: ClusterId) {
     let stayed = async {
         while recovery.backups.state().has_moved && !recovery.backups.state().is_fenced {
             sleep(PAUSE / 10).await;
@@ -91,7 +91,7 @@ pub(super) async fn await_machine(recovery: &ServerRecovery, cluster: ClusterId)
     };
     drop(timeout(PAUSE, stayed).await);
     if recovery.backups.may_be_replaced() {
-        show(recovery, cluster);
+        show(recovery, cluster_id);
     }
     if recovery.backups.state().has_moved {
         drop(timeout(MACHINE_TIMEOUT, own_machine(&recovery.backups)).await);
@@ -99,7 +99,7 @@ pub(super) async fn await_machine(recovery: &ServerRecovery, cluster: ClusterId)
 }
 
 /// Ends the hold of a disk that has not moved, or whose cluster serves, and then records its machine.
-pub(super) async fn run(recovery: &ServerRecovery, raft: &Raft, cluster: ClusterId) {
+pub(super) async fn run(recovery: &ServerRecovery, raft: &Raft, cluster_id: ClusterId) {
     if !recovery.config.cloud.enabled || !recovery.backups.obeys_store {
         return;
     }
@@ -108,10 +108,10 @@ pub(super) async fn run(recovery: &ServerRecovery, raft: &Raft, cluster: Cluster
         let has_stayed = async { Some(own_machine(&recovery.backups).await) == last };
         tokio::select! {
             true = has_stayed => {}
-            () = until_member_serves(recovery, raft, cluster) => {}
+            () = until_member_serves(recovery, raft, cluster_id) => {}
         }
         recovery.backups.update(|state| state.has_moved = false);
-        show(recovery, cluster);
+        show(recovery, cluster_id);
     }
     let machine = own_machine(&recovery.backups).await;
     if last.as_ref() != Some(&machine)
@@ -135,12 +135,14 @@ async fn own_machine(backups: &BackupStatus) -> Machine {
 
 /// A serving member is enough, so a rolling update needs no store. That member may be this server,
 /// once it has taken the manifest over as the leader.
-async fn until_member_serves(recovery: &ServerRecovery, raft: &Raft, cluster: ClusterId) {
+async fn until_member_serves(recovery: &ServerRecovery, raft: &Raft, cluster_id: ClusterId) {
     while recovery.backups.state().has_moved {
         sleep(PAUSE).await;
         let status = raft.status();
         for other in status.peers.iter().filter(|entry| entry.id != status.id) {
-            if serves_with_this_server(recovery, other.peer.rpc_addr, cluster).await == Some(true) {
+            if serves_with_this_server(recovery, other.peer.rpc_addr, cluster_id).await
+                == Some(true)
+            {
                 return;
             }
         }
@@ -152,7 +154,7 @@ async fn until_member_serves(recovery: &ServerRecovery, raft: &Raft, cluster: Cl
 async fn serves_with_this_server(
     recovery: &ServerRecovery,
     addr: SocketAddr,
-    cluster: ClusterId,
+    cluster_id: ClusterId,
 ) -> Option<bool> {
     let pool = recovery.cluster.router.pool();
     let offer = call::predecessors().send(pool, addr, TIMEOUT).await.ok()?;
@@ -167,7 +169,7 @@ async fn serves_with_this_server(
     let is_listed = listed
         .iter()
         .any(|peer| peer.raft_id == own.raft_id && peer.address == own.rpc_addr);
-    Some(is_listed && offer.has_leader && offer.cluster == Some(cluster))
+    Some(is_listed && offer.has_leader && offer.cluster == Some(cluster_id))
 }
 
 #[cfg(test)]
