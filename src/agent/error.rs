@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::why_not_bound;
 use quorate_base::tls::TlsError;
-use quorate_cluster::startup::StartError;
+use quorate_cluster::StartError;
 use quorate_credentials::secret::SecretError;
 use quorate_dns::DnsError;
 use quorate_formation::join::SourceError;

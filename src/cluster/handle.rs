@@ -14,10 +14,9 @@ use tokio::sync::watch;
 use crate::membership::cluster_id::{self, Membership};
 use crate::membership::evidence::Evidence;
 use crate::membership::{adopt, conflicts, member_log};
-use crate::peers::datacenters::Datacenters;
 use crate::peers::{Peers, Prober};
 use crate::route::{Router, secondaries};
-use crate::startup::Startup;
+use crate::startup::{ServerParts, Startup};
 use crate::tasks::{End, Tasks};
 
 /// The cluster as one agent sees it. All clones refer to the same agent.
@@ -36,14 +35,6 @@ pub struct Cluster {
     /// What the join sources have listed.
     pub evidence: watch::Receiver<Evidence>,
     pub tasks: Tasks,
-}
-
-/// What only a server contributes to its [`Cluster`].
-#[derive(Debug, Clone)]
-pub struct ServerParts {
-    /// Answers requests from this server's own state and log.
-    pub local: Local,
-    pub datacenters: Arc<Datacenters>,
 }
 
 /// What [`Cluster::start`] needs.

@@ -4,6 +4,7 @@
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
 
+mod error;
 mod handle;
 pub mod machine;
 pub mod membership;
@@ -15,5 +16,7 @@ pub mod tasks;
 pub mod testing;
 pub mod voters;
 
-pub use handle::{Cluster, Inputs, ServerParts};
+pub use error::StartError;
+pub use handle::{Cluster, Inputs};
+pub use startup::ServerParts;
 pub use tasks::End;

@@ -26,7 +26,7 @@ use quorate_server::serve::limits::write_turn;
 use quorate_server::serve::local::Local;
 use quorate_state::Command;
 
-use crate::Cluster;
+use crate::handle::Cluster;
 use crate::route::Router;
 use crate::tasks::runtime;
 

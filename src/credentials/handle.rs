@@ -16,12 +16,12 @@ use tokio::sync::watch;
 
 use crate::access::{Access, DeniedLookup, servers_policy};
 use crate::enrolled::{CredentialRenewer, RenewerInputs, ca_file};
-use crate::keyring::{self, KeysHandler};
+use crate::keyring::{self, Keyring, KeysHandler};
 use crate::replica_link::ReplicaLink;
 use crate::secret::SecretInUse;
 use crate::secret::rotation::Rotation;
+use crate::start::Loaded;
 use crate::warnings::AclMonitor;
-use crate::{Keyring, Loaded};
 
 /// The credentials of a running agent.
 #[derive(Debug, Clone)]
@@ -99,7 +99,9 @@ impl Credentials {
         }
         let monitor = AclMonitor {
             cluster: cluster.clone(),
-            credentials: credentials.clone(),
+            access: credentials.access.clone(),
+            denied_lookup: Arc::clone(&credentials.denied_lookup),
+            joiner: credentials.joiner.clone(),
             services: inputs.services.clone(),
             warnings: inputs.warnings.clone(),
         };

@@ -1,6 +1,7 @@
 //! Asks the servers why they refuse the agent's own work, and warns with the rule that is missing.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use quorate_api::fleet::REPORT_INTERVAL;
 use quorate_api::warnings::{TICK, Warnings};
@@ -9,10 +10,11 @@ use quorate_base::acl::{ApiCaller, Level, Resource, Rule, Secret, TokenSetting};
 use quorate_base::host::sleep_to_tick;
 use quorate_base::types::{Warning, WarningCode, join_with};
 use quorate_cluster::Cluster;
+use quorate_enrol::Joiner;
 use quorate_services::Services;
 use tokio::sync::watch;
 
-use crate::Credentials;
+use crate::access::{Access, DeniedLookup};
 
 /// How many services an advice grants one by one.
 const SERVICES_NAMED_MAX: usize = 8;
@@ -21,7 +23,10 @@ const SERVICES_NAMED_MAX: usize = 8;
 #[derive(Clone)]
 pub(crate) struct AclMonitor {
     pub(crate) cluster: Cluster,
-    pub(crate) credentials: Credentials,
+    pub(crate) access: Access,
+    pub(crate) denied_lookup: Arc<DeniedLookup>,
+    /// Its advice names the command that grants a missing right.
+    pub(crate) joiner: Option<Arc<Joiner>>,
     pub(crate) services: Services,
     pub(crate) warnings: Warnings,
 }
@@ -44,13 +49,13 @@ impl AclMonitor {
 
     /// Also names the services of the files that have no grant, before their first write has failed.
     async fn sync_denied(&self) -> Result<Option<Warning>, NodeError> {
-        let access = &self.credentials.access;
-        let tokens = &self.credentials.access.tokens;
+        let access = &self.access;
+        let tokens = &self.access.tokens;
         let issued = tokens.issued();
         let of_files = tokens.now().config_file.clone();
         let has_grant = issued.is_some() && (of_files.is_none() || of_files == issued);
         let joiner = if has_grant {
-            self.credentials.joiner.as_ref()
+            self.joiner.as_ref()
         } else {
             None
         };
@@ -84,7 +89,7 @@ impl AclMonitor {
     /// the number of tokens, so that the load on the servers does not.
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     pub(crate) async fn watch_tokens(self, is_ready: watch::Receiver<bool>) {
-        let access = &self.credentials.access;
+        let access = &self.access;
         let mut unknown: HashSet<Secret> = HashSet::new();
         let mut count = 1;
         loop {
@@ -128,7 +133,7 @@ impl AclMonitor {
 
     /// Whether the agent's token is gone, and its sync has not noticed that because nothing has changed.
     async fn has_lost_agent_token(&self) -> bool {
-        let access = &self.credentials.access;
+        let access = &self.access;
         let caller = access.identify(&ApiCaller::of(TokenSetting::Agent));
         !caller.is_anonymous()
             && !self.services.is_agent_token_refused()
@@ -137,13 +142,13 @@ impl AclMonitor {
     }
 
     async fn dns(&self) -> Result<Option<Warning>, NodeError> {
-        let Some((setting, selection)) = self.credentials.denied_lookup.recently_emptied() else {
+        let Some((setting, selection)) = self.denied_lookup.recently_emptied() else {
             return Ok(None);
         };
-        let access = &self.credentials.access;
-        let tokens = &self.credentials.access.tokens;
+        let access = &self.access;
+        let tokens = &self.access.tokens;
         let caller = access.identify(&ApiCaller::of(setting));
-        let is_enrolled = self.credentials.joiner.is_some() && tokens.issued().is_some();
+        let is_enrolled = self.joiner.is_some() && tokens.issued().is_some();
         let token = if is_enrolled && tokens.now().dns.is_none() {
             "this node's token is not used, because it may not read `node_prefix \"\"` and \
          `query_prefix \"\"`; the default or anonymous token"
@@ -178,7 +183,7 @@ impl AclMonitor {
              reload. To limit what it sees, set `acl.tokens.dns` instead.",
             )));
         }
-        let grant = match &self.credentials.joiner {
+        let grant = match &self.joiner {
             Some(joiner) if is_enrolled => joiner.grant_advice("dns = true", "-dns"),
             _ => None,
         };

@@ -14,13 +14,15 @@ use quorate_server::serve::handlers::Handlers;
 use tokio::sync::watch;
 
 use crate::bootstrap::{BootstrapDriver, Dependencies, Gate};
+use crate::corrected_sources;
 use crate::handler::FormationHandler;
 use crate::join::lookup::Lookup;
 use crate::join::lookup::wan::WanLookup;
 use crate::join::{self, JoinDriver, SourceStatus};
-use crate::server::admission::ServerAdmission;
+use crate::search::Search;
 use crate::server::{ConnectedServer, addresses, rejoin_age};
-use crate::{FormationStatus, Search, corrected_sources};
+use crate::server_admission::ServerAdmission;
+use crate::status::FormationStatus;
 
 /// The join and the bootstrap of a running agent.
 #[derive(Debug, Clone)]

@@ -13,12 +13,14 @@ pub mod address;
 pub mod bootstrap;
 mod corrected_sources;
 mod evidence_gate;
+mod expectation;
 mod handle;
 mod handler;
 pub mod join;
 mod manual_join;
 mod search;
 pub mod server;
+pub mod server_admission;
 mod status;
 pub mod testing;
 #[cfg(test)]

@@ -8,10 +8,10 @@ use quorate_base::log::{info, warn};
 use quorate_base::types::{Address, join_with};
 use quorate_config::JoinSource;
 
-use crate::Formation;
+use crate::handle::Formation;
 use crate::join::lookup::Lookup;
 use crate::join::{enrol_and_join, failures};
-use crate::server::admission::tell_servers;
+use crate::server_admission::tell_servers;
 
 impl Formation {
     /// Joins the agents at an operator-supplied address. Returns how many agents were reached, not

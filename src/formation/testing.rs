@@ -28,10 +28,11 @@ use quorate_server::serve::handlers::Handlers;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::handle::{Formation, Inputs};
 use crate::join::Sources;
+use crate::search::Search;
 use crate::server::OpenServer;
 use crate::server::identity::Starting;
-use crate::{Formation, Inputs, Search};
 
 /// Waits for something that takes a few seconds at most, and fails the test if it never happens.
 pub async fn soon<T>(event: impl Future<Output = T>) -> T {

@@ -17,7 +17,7 @@ use quorate_config::Config;
 use quorate_gossip::members::alive_servers;
 use quorate_server::protocol::call;
 
-use crate::Formation;
+use crate::handle::Formation;
 use crate::join::lookup::Lookup;
 use crate::join::lookup::wan::server_port;
 use crate::manual_join::resolve_address;

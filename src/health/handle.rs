@@ -21,10 +21,10 @@ use quorate_server::serve::handlers::Handlers;
 use quorate_services::Services;
 use tokio::sync::watch;
 
-use crate::Subjects;
 use crate::handler::HealthHandler;
 use crate::protection::Protection;
 use crate::status::Why;
+use crate::subjects::Subjects;
 use crate::warnings::reporter::Reporter;
 use crate::warnings::{self, Monitor};
 use crate::why::{self, ReadinessLoop};

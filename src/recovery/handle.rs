@@ -23,10 +23,10 @@ use tokio::sync::{Mutex, watch};
 use crate::backups::successions::show_manual_restore;
 use crate::backups::{Backups, api};
 use crate::handler::RecoveryHandler;
-use crate::lost_writes;
 use crate::restore::at_bootstrap::{self, RestoreInputs};
 use crate::server::ServerRecovery;
-use crate::succession::{self, Successions};
+use crate::succession::Successions;
+use crate::{follow, lost_writes};
 
 /// The backups and the recovery of a running agent.
 #[derive(Debug, Clone)]
@@ -122,7 +122,7 @@ impl Recovery {
         }
         tasks.spawn(
             "succession",
-            succession::run(successions, running.clone(), inputs.is_ready),
+            follow::run(successions, running.clone(), inputs.is_ready),
         );
         Self {
             cluster,

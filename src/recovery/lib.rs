@@ -14,6 +14,7 @@
 mod backups;
 mod command;
 pub mod disk;
+mod follow;
 mod handle;
 mod handler;
 mod lost_writes;

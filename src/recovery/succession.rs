@@ -1,5 +1,5 @@
-//! Carries out a succession: takes the operator's command, spreads it among the servers, and moves
-//! a client to the new cluster. [`consider`] holds the rules.
+//! Records which clusters were replaced, takes that record from other servers, and moves a client to
+//! the new cluster. [`consider`] holds the rules.
 //!
 //! An agent that drops a cluster restarts itself, so that no member list, cache or blocking query
 //! of that cluster remains. Its services are on disk.
@@ -12,10 +12,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_autojoin::bootstrap::{Follower, Offer, Predecessors, ReplacementDecision, consider};
 use quorate_base::datadir::{DataDir, DataDirError, PeerAddress};
-use quorate_base::host::sleep_to_tick;
 use quorate_base::log::warn;
-use quorate_base::types::{ClusterId, FleetInterval, Member, chain};
-use quorate_cluster::membership::{cluster_id, conflicts};
+use quorate_base::types::{ClusterId, Member};
+use quorate_cluster::membership::cluster_id;
 use quorate_cluster::{Cluster, End};
 use quorate_enrol::Joiner;
 use quorate_formation::bootstrap::BootstrapDriver;
@@ -23,61 +22,14 @@ use quorate_gossip::ConflictKind;
 use quorate_gossip::members::{alive_servers, other_servers};
 use quorate_server::protocol::call;
 use rand::seq::IteratorRandom as _;
-use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::server::ServerRecovery;
-
-/// How often an agent that does not serve looks for a successor.
-const POLL_INTERVAL: FleetInterval = FleetInterval {
-    least: Duration::from_secs(1),
-    per_second: 500,
-};
 /// How often a server that serves compares its record with those of the other servers.
 pub(crate) const SHARE_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 /// Longer than an election. A client looks for its leader twice, this far apart, before it leaves. A
 /// server that has no leader for this long counts as a survivor.
 pub(crate) const ELECTION: Duration = Duration::from_secs(3);
-
-/// Runs until the agent stops.
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(
-    successions: Successions,
-    server: Option<Arc<ServerRecovery>>,
-    is_ready: watch::Receiver<bool>,
-) {
-    let cluster = &successions.cluster;
-    // Until then, a client may not know the servers of its own cluster.
-    conflicts::sources_tried(cluster.evidence.clone()).await;
-    let is_ready = || *is_ready.borrow();
-    loop {
-        if is_ready() {
-            sleep_to_tick(SHARE_INTERVAL).await;
-        } else {
-            let jitter = rand::random_range(0.75..=1.0);
-            sleep(
-                POLL_INTERVAL
-                    .at(cluster.clients_sharing_budget())
-                    .mul_f64(jitter),
-            )
-            .await;
-        }
-        let mut done = Ok(());
-        if let Some(server) = &server {
-            server.resume_succession().await;
-            done = successions.ask_own_servers().await.map(drop);
-            done = done.and(Box::pin(server.follow_successor()).await);
-        }
-        if !is_ready() && (server.is_none() || cluster.membership.cluster().is_none()) {
-            done = done.and(successions.ask_other_cluster().await);
-        }
-        if let Err(error) = done {
-            warn!(target: "agent", error = %chain(&error), "cannot record a succession, will retry");
-            sleep(SHARE_INTERVAL).await;
-        }
-    }
-}
 
 /// One agent's record of the clusters that its own has replaced, and its search for a successor.
 #[derive(Debug, Clone)]
@@ -154,7 +106,7 @@ impl Successions {
 
     /// Asks an agent of another cluster whether that is a successor, and lets a server confirm it.
     /// The first step needs the gossip key, and the second a server's certificate.
-    async fn ask_other_cluster(&self) -> Result<(), DataDirError> {
+    pub(crate) async fn ask_other_cluster(&self) -> Result<(), DataDirError> {
         // Two statements: gossip publishes conflicts under its lock, which `own` takes too.
         let seen = self.cluster.gossip.conflicts().borrow().clone();
         let own = self.cluster.gossip.own();

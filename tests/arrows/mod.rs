@@ -13,11 +13,11 @@ use std::path::{Path, PathBuf};
 
 use scan::{bare, names};
 
-mod agent;
 mod citations;
 mod cycles;
 mod manifests;
 mod scan;
+mod subjects;
 
 /// Modules with their levels.
 type Levels = &'static [(&'static str, u8)];

@@ -27,7 +27,7 @@ use quorate_cluster::Cluster;
 use quorate_cluster::startup::Startup;
 use quorate_cluster::voters::{ANSWERING, peers, servers, zones};
 use quorate_config::Config;
-use quorate_formation::server::admission::ServerAdmission;
+use quorate_formation::server_admission::ServerAdmission;
 use quorate_gossip::Gossip;
 use quorate_gossip::members::{alive, expected, holder};
 use quorate_http::AutopilotReport;

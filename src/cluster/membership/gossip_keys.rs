@@ -14,7 +14,7 @@ use quorate_gossip::{
 };
 use quorate_server::protocol::KeyOffer;
 
-use crate::startup::StartError;
+use crate::error::StartError;
 
 /// How long a server waits for the gossip keys of another. It allows one lost packet.
 pub const KEYS_TIMEOUT: Duration = Duration::from_secs(2);

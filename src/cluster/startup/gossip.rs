@@ -9,7 +9,8 @@ use quorate_config::Config;
 use quorate_enrol::StoredCredentials;
 use quorate_gossip::{Gossip, GossipConfig, Spread, Tuning};
 
-use super::{StartError, Startup};
+use super::Startup;
+use crate::error::StartError;
 use crate::membership::gossip_keys;
 
 impl Startup {

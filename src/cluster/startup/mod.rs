@@ -4,6 +4,8 @@
 mod gossip;
 mod server;
 
+pub use server::ServerParts;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -11,33 +13,16 @@ use quorate_autojoin::bootstrap::Predecessors;
 use quorate_base::datadir::{DataDir, DataDirError, PeerAddress};
 use quorate_base::host::{Clock, Host, Location, is_disk_full, work_on};
 use quorate_base::log::warn;
-use quorate_base::tls::{Tls, TlsError};
+use quorate_base::tls::Tls;
 use quorate_base::types::{ClusterId, NodeId, NodeName, chain};
 use quorate_config::{Config, Mode, ProofKind};
 use quorate_directory::Directory;
 use quorate_enrol::{former_name, has_same_sources};
-use quorate_gossip::{GossipError, KeyError};
 use quorate_server::protocol::generations::Generations;
 use quorate_server::rpc::{Identity, Limits, Pool};
 
 use crate::membership::cluster_id::{self, Membership};
 use crate::tasks::{Tasks, runtime};
-
-/// Why an agent cannot take part in a cluster.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    #[error(transparent)]
-    DataDir(#[from] DataDirError),
-    #[error(transparent)]
-    Gossip(#[from] GossipError),
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    #[error(transparent)]
-    Key(#[from] KeyError),
-    /// The keyring file cannot be read or written.
-    #[error("{0}")]
-    Keyring(String),
-}
 
 /// What servers and clients set up before gossip starts. It lasts only until the agent has started.
 pub struct Startup {

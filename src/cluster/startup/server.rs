@@ -9,9 +9,17 @@ use quorate_gossip::Gossip;
 use quorate_raft::Raft;
 use quorate_server::serve::local::Local;
 
-use super::{StartError, Startup};
-use crate::ServerParts;
+use super::Startup;
+use crate::error::StartError;
 use crate::peers::datacenters::{self, Datacenters};
+
+/// What only a server contributes to its cluster.
+#[derive(Debug, Clone)]
+pub struct ServerParts {
+    /// Answers requests from this server's own state and log.
+    pub local: Local,
+    pub datacenters: Arc<Datacenters>,
+}
 
 impl Startup {
     /// `prefix` is the prefix length of the network of `rpc_addr`, if this machine has that address.

@@ -21,8 +21,8 @@ use tokio::sync::watch;
 
 use super::SecretInUse;
 use super::source::Source;
-use crate::Keyring;
 use crate::access::Access;
+use crate::keyring::Keyring;
 
 /// How often a server looks at its file and at the other servers during a rotation.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -16,7 +16,7 @@ use quorate_server::serve::backups::Stores;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::server::admission::ServerAdmission;
+use crate::server_admission::ServerAdmission;
 
 /// This server's identity and its settings for the bootstrap.
 #[derive(Debug, Clone)]

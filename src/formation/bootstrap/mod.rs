@@ -37,7 +37,6 @@ use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
 use tokio::time::timeout_at;
 
 use facts::ProposalStatuses;
-pub use facts::expectation;
 pub use gate::{Gate, Partners, Plan};
 pub(crate) use inputs::{BootstrapError, BootstrapSettings, Dependencies};
 pub use ledger::RECORD;

@@ -47,7 +47,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::server::admission::ServerAdmission;
+use crate::server_admission::ServerAdmission;
 use files::Files;
 pub use log::failures;
 use lookup::announce::Announcement;

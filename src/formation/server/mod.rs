@@ -1,7 +1,6 @@
-//! How a server gets and keeps its place in raft: its raft id, its admission and its address.
+//! How a server gets and keeps its place in raft: its raft id, its address, and its data directory at the start.
 
 pub mod addresses;
-pub mod admission;
 pub mod identity;
 pub mod lost_writes;
 mod open;

@@ -11,20 +11,21 @@ use quorate_base::acl::DefaultPolicy;
 use quorate_base::datadir::{DataDirError, Reset};
 use quorate_base::host::{Location, work_on};
 use quorate_base::types::{RaftId, ServerRole};
-use quorate_cluster::ServerParts;
 use quorate_cluster::membership::cluster_id::Membership;
-use quorate_cluster::startup::{StartError, Startup};
+use quorate_cluster::startup::Startup;
+use quorate_cluster::{ServerParts, StartError};
 use quorate_config::{BootstrapSafety, Config};
 use quorate_enrol::Rules;
 use quorate_gossip::Gossip;
 use quorate_raft::{Raft, RaftConfig, RaftError};
 use quorate_server::protocol::transport::RpcTransport;
 
-use super::admission::{self, ServerAdmission};
 use super::rejoin_age;
-use crate::Search;
 use crate::address::prefix_of;
-use crate::bootstrap::{BootstrapSettings, LedgerStore, expectation};
+use crate::bootstrap::{BootstrapSettings, LedgerStore};
+use crate::expectation::expectation;
+use crate::search::Search;
+use crate::server_admission::{self, ServerAdmission};
 
 /// Raft's directory in the data directory.
 const RAFT_DIR: &str = "raft";
@@ -74,7 +75,7 @@ impl OpenServer {
         let prefix = prefix_of(addr.ip());
         let parts = startup.open_server(config, gossip, self.raft.clone(), rules, addr, prefix);
         let parts = parts.await?;
-        let admission = Arc::new(ServerAdmission::new(admission::Inputs {
+        let admission = Arc::new(ServerAdmission::new(server_admission::Inputs {
             denies: config.acl.default_policy() == Some(DefaultPolicy::Deny),
             tls: startup.tls.clone(),
             raft: self.raft,

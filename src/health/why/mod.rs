@@ -23,8 +23,8 @@ use quorate_config::Config;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::Subjects;
 use crate::status::Why;
+use crate::subjects::Subjects;
 use facts::Gatherer;
 pub(crate) use peers::of_servers;
 use quorate_formation::bootstrap::BootstrapDriver;

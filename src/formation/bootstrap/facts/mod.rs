@@ -7,15 +7,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_autojoin::bootstrap::{
-    Answer, Body, BootstrapState, Expectation, Ledger, Own, Peer, ProposalStatus, Raft, Server,
-    View, is_ignored_by_restore,
+    Answer, Body, BootstrapState, Ledger, Own, Peer, ProposalStatus, Raft, Server, View,
+    is_ignored_by_restore,
 };
 use quorate_autojoin::peers::FRESH;
 use quorate_base::host::{SyncTimes, lock};
-use quorate_base::types::{ClusterId, Member, RaftId, ServerRole};
+use quorate_base::types::{ClusterId, Member, RaftId};
 use tokio::time::Instant;
 
 use super::{BootstrapDriver, LedgerStore};
+use crate::expectation::expectation;
 
 /// How long a server waits for the outcome of a bootstrap attempt before it asks the other
 /// participants. The proposal has reached all of them long before, so asking cannot disturb an
@@ -163,15 +164,5 @@ impl BootstrapDriver {
             contact,
             last_state,
         })
-    }
-}
-
-/// Returns how many servers must be present before a cluster is created. The number follows from
-/// the `bootstrap` and `bootstrap_expect` settings in `role`.
-pub const fn expectation(role: &ServerRole) -> Expectation {
-    match (role.bootstrap, role.expect) {
-        (true, _) => Expectation::Servers(1),
-        (false, Some(expect)) => Expectation::Servers(expect),
-        (false, None) => Expectation::Nothing,
     }
 }

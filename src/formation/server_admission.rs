@@ -30,7 +30,7 @@ use quorate_state::SERF_HEALTH;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::bootstrap::expectation;
+use crate::expectation::expectation;
 
 /// How often a server asks the others while it keeps one out.
 const ROUND: Duration = Duration::from_secs(1);
