@@ -1,5 +1,5 @@
 //! Scheduled backups: where they go, what they are called, which ones may be deleted, and which one
-//! new servers may restore (ADR 62).
+//! new servers may restore (ADR 62). `recovery` has the planner of `operator raft recover`.
 //!
 //! Only [`bucket`] does I/O: it reads and writes what the other modules describe. `tests/model`
 //! includes [`decide`] and what it uses, which is why those files import only ids.

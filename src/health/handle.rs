@@ -82,7 +82,7 @@ impl Health {
             cluster: cluster.clone(),
             subjects: self.subjects.clone(),
             services: self.services.clone(),
-            config: Arc::clone(config),
+            config_at_start: Arc::clone(config),
             tls: startup.tls.clone(),
             https,
             dir: startup.dir.clone(),

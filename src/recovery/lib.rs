@@ -1,5 +1,5 @@
-//! Takes backups, restores them, and carries out `operator raft recover`. The pure crate `backup` has
-//! the rules; this crate collects their facts and acts on their decisions.
+//! Takes backups, restores them, and carries out `operator raft recover`. The crate `backup` has the
+//! rules and the client of the store; this crate collects their facts and acts on their decisions.
 //!
 //! | module | job |
 //! |---|---|

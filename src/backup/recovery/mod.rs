@@ -195,6 +195,8 @@ impl Member {
     }
 }
 
+/// Decides what `operator raft recover` does, or why it cannot. Every rule about the facts and the flags
+/// belongs here. The driver adds only one refusal: it reads the plan's backup, which may be damaged.
 pub fn plan(facts: &Facts, choice: Choice) -> Result<Plan, Obstacle> {
     let planner = Planner { facts, choice };
     let set_aside = facts.set_aside.clone();

@@ -46,13 +46,13 @@ const CHECKS: &[(Code, Check)] = &[
     (Code::SeveralBootstrap,     |agent, _| mistakes::several_bootstrap(&agent.cluster)),
     (Code::AgentTooOld,          |agent, _| versions::too_old(&agent.cluster)),
     (Code::ClientsHeld,          |agent, now| mistakes::held_clients(&agent.cluster, &now.recovery)),
-    (Code::SettingWithoutEffect, |agent, _| Warning::joined([mistakes::unencrypted(&agent.config, &agent.tls), acl::not_enforced(&agent.cluster)])),
-    (Code::CertificateExpiring,  |agent, _| mistakes::expiring(&agent.config, &agent.tls, &agent.https, &*agent.host)),
+    (Code::SettingWithoutEffect, |agent, _| Warning::joined([mistakes::unencrypted(&agent.config_at_start, &agent.tls), acl::not_enforced(&agent.cluster)])),
+    (Code::CertificateExpiring,  |agent, _| mistakes::expiring(&agent.config_at_start, &agent.tls, &agent.https, &*agent.host)),
     (Code::OtherSecretFile,      |agent, _| mistakes::other_secret_file(&agent.cluster, &agent.tls)),
     (Code::NodesLackCa,          |agent, _| mistakes::lacking_ca(&agent.cluster, &agent.tls)),
     (Code::ServerTlsMismatch,    |agent, _| mistakes::server_tls_mismatch(&agent.cluster, &agent.tls)),
     (Code::RaftIdConflict,       |agent, _| voters::conflict(&agent.cluster)),
-    (Code::FewVoters,            |agent, _| Warning::joined([voters::dead(&agent.cluster), voters::few(&agent.cluster, &agent.config)])),
+    (Code::FewVoters,            |agent, _| Warning::joined([voters::dead(&agent.cluster), voters::few(&agent.cluster, &agent.config_at_start)])),
     (Code::VotersInOneZone,      |agent, _| voters::in_one_zone(&agent.cluster)),
     (Code::ServerWithoutZone,    |agent, _| voters::without_zone(&agent.cluster)),
     (Code::MachinesCannotJoin,   |agent, _| Warning::joined([joining::turned_away(&agent.cluster, &agent.tls), joining::duplicates(&agent.cluster)])),
@@ -73,7 +73,8 @@ pub(crate) struct Monitor {
     pub(crate) cluster: Cluster,
     pub(crate) subjects: Subjects,
     pub(crate) services: Services,
-    pub(crate) config: Arc<Config>,
+    /// A check of a setting that a reload changes must not read this.
+    pub(crate) config_at_start: Arc<Config>,
     /// The certificates of the server port.
     pub(crate) tls: Tls,
     /// The certificates of the API.
@@ -95,7 +96,7 @@ impl Monitor {
             services::watch(
                 &self.cluster,
                 &self.services,
-                &self.config,
+                &self.config_at_start,
                 &*self.host,
                 &self.why.warnings
             ),
@@ -129,7 +130,7 @@ impl Monitor {
             }
             warnings.set(
                 Code::RiskySetup,
-                risks::note(&self.cluster, &self.config, volatile.as_ref()),
+                risks::note(&self.cluster, &self.config_at_start, volatile.as_ref()),
             );
             let failing = Warning::joined([reader.failures().warning(), reader.cache_warning()]);
             warnings.set(Code::RequestsFailing, failing);

@@ -1,4 +1,5 @@
-//! `/v1/operator/`: reads and changes the raft configuration, and abandons a stuck bootstrap.
+//! `/v1/operator/`: reads and changes the raft configuration, abandons a stuck bootstrap, recovers a
+//! cluster, and lends the store of backups to commands.
 
 use axum::body::Body;
 use axum::http::Method;

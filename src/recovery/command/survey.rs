@@ -34,8 +34,9 @@ pub(super) struct Survey {
     /// Where the other servers of this cluster have answered.
     pub(super) addresses: BTreeMap<RaftId, SocketAddr>,
     pub(super) store: Option<Location>,
-    /// How old the newest backup is.
-    pub(super) backup_age: Option<Duration>,
+    /// When the newest backup was taken; `None` also if its header cannot be read. A plan may restore
+    /// another backup.
+    pub(super) newest_backup_age: Option<Duration>,
 }
 
 /// A server, and its address unless it is this one.
@@ -84,7 +85,7 @@ impl ServerRecovery {
             },
             addresses: BTreeMap::new(),
             store: None,
-            backup_age: None,
+            newest_backup_age: None,
         };
         if let Err(error) = Box::pin(self.read_store(&mut survey)).await {
             survey.facts.store_error = Some(error.to_string());
@@ -116,7 +117,7 @@ impl ServerRecovery {
         {
             let now_ms = self.clock.now_ms();
             let age = Duration::from_millis(now_ms.saturating_sub(header.taken_ms));
-            survey.backup_age = Some(age);
+            survey.newest_backup_age = Some(age);
         }
         survey.store = Some(bucket.location.clone());
         survey.facts.newest = newest;

@@ -174,7 +174,7 @@ fn data(survey: &Survey) -> Vec<String> {
         .map(|server| (&*server.name, format!("index {}", server.position.index)))
         .collect();
     if let Some(newest) = facts.newest {
-        let minutes = survey.backup_age.map(|age| age.as_secs() / 60);
+        let minutes = survey.newest_backup_age.map(|age| age.as_secs() / 60);
         let age = minutes.map_or_default(|minutes| format!(", {minutes} min old"));
         rows.push(("backup", format!("index {}{age}", newest.position.index)));
     }
