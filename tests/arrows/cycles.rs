@@ -22,7 +22,7 @@ fn in_cycles(mut imports: Imports) -> Vec<String> {
 fn provider_files_have_no_import_cycle() {
     let mut providers: BTreeMap<String, Imports> = BTreeMap::new();
     for source in sources("providers") {
-        let is_shared = ["common", "internal", "tests"].contains(&source.module.as_str());
+        let is_shared = ["common", "conformance", "tests"].contains(&source.module.as_str());
         if is_shared || source.parts.iter().any(|part| part == "tests") {
             continue;
         }
