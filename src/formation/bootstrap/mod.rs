@@ -1,5 +1,5 @@
 //! Runs the protocol by which servers agree to create a new cluster. A loop collects the current
-//! state, asks [`bootstrap`](quorate_autojoin::bootstrap) for the next step, and executes that step. State
+//! state, asks [`quorate_autojoin::bootstrap`] for the next step, and executes that step. State
 //! changes are written to disk before any other server can see them.
 //!
 //! This module contains no protocol rules, only timing: how long a response stays valid, how long a

@@ -25,7 +25,7 @@
 //! | Admission of servers | `admitted.rs` |
 //! | The agents' warnings | `warnings.rs` |
 //! | Enrolment | `enrolment.rs` |
-//! | Raft, bootstrap, and questions about this process | the agent's [`dispatch::Connection`] |
+//! | Raft, bootstrap, and questions about this process | the [`handlers`] that the crates above register |
 //!
 //! If another server has to handle the request, the response is `NotLeader`. Finding that server is
 //! the job of `agent::route`.
