@@ -1,5 +1,7 @@
 //! Says whether the agent is ready and if not, why, and warns of trouble that readiness does not show.
-//! It only observes: it reads the member list, raft and each subject's `status()`, and changes none.
+//! It reads the member list, raft and each subject's `status()`. It passes three findings on: the
+//! other voters' time to the clock, a lost address to the node's check, and that a server which had
+//! left has a leader again.
 //!
 //! | module | job |
 //! |---|---|
