@@ -14,6 +14,7 @@ mod plans;
 #[expect(dead_code, reason = "the model shows no warnings")]
 #[path = "../../../src/backup/records.rs"]
 mod records;
+mod recoveries;
 mod rules;
 mod shrinking;
 #[path = "../../../src/backup/stop.rs"]
@@ -67,6 +68,14 @@ enum Property {
     PlanKeepsWhatItShows,
     /// A server that no recovery holds follows a successor only if that has all its writes.
     FollowerLosesNothing,
+    /// No recovery replaces a cluster whose leader answers, or reaches the bucket.
+    LivingClusterGetsNoSuccessor,
+    /// Servers elect no leader while a successor or the bucket can tell them of a recovery.
+    ReturningServersElectNobody,
+    /// A plan without a flag gives up no write that a running server has acknowledged.
+    OnlyTheOperatorGivesWritesUp,
+    /// A server of the side that was given up last joins the side that was kept, once they meet.
+    LastDecisionWins,
 }
 
 fn server(raft_id: usize, machine: usize) -> Server {
