@@ -18,7 +18,7 @@ use quorate_formation::ServerFormation;
 use quorate_raft::Status;
 use quorate_server::serve::backups::RestoreState;
 use quorate_server::serve::handlers::Handlers;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, Notify, watch};
 
 use crate::backups::successions::show_manual_restore;
 use crate::backups::{Backups, api};
@@ -26,7 +26,7 @@ use crate::handler::RecoveryHandler;
 use crate::restore::at_bootstrap::{self, RestoreInputs};
 use crate::server::ServerRecovery;
 use crate::succession::Successions;
-use crate::{follow, lost_writes};
+use crate::{follow, losses, lost_writes};
 
 /// The backups and the recovery of a running agent.
 #[derive(Debug, Clone)]
@@ -96,11 +96,13 @@ impl Recovery {
                 stores: formation.stores,
                 backups: Arc::clone(&local.backups),
                 is_succession_due: Mutex::new(true),
+                loss_recorded: Notify::new(),
                 config: Arc::clone(config),
                 dir: startup.dir.clone(),
                 clock: Arc::clone(&startup.clock),
                 warnings: inputs.warnings.clone(),
             });
+            tasks.spawn("losses", losses::run(Arc::clone(&server)));
             tasks.spawn("lost-writes", lost_writes::watch(Arc::clone(&server)));
             if let Some(backups) = Backups::new(&server) {
                 let restore = RestoreInputs {

@@ -10,6 +10,7 @@ use quorate_base::types::RaftId;
 use quorate_server::protocol::{Request, Response, SurvivorStep};
 use quorate_server::rpc::Caller;
 use quorate_server::serve::handlers::{Handler, failed};
+use quorate_state::losses::Loss;
 
 use crate::server::ServerRecovery;
 
@@ -27,6 +28,7 @@ impl Handler for RecoveryHandler {
             Request::CheckStore => self.check_store().boxed(),
             Request::Survivor => self.describe_data().boxed(),
             Request::SurvivorStep(to, step) => self.take_step(sender, *to, *step).boxed(),
+            Request::RecordLoss(loss) => self.write_loss(sender, &loss.0).boxed(),
             Request::Predecessors => ready(self.predecessors()).boxed(),
             Request::BackupView => ready(self.backup_view()).boxed(),
             _ => return None,
@@ -58,6 +60,16 @@ impl RecoveryHandler {
             return failed("only a server of this cluster may recover it");
         }
         match self.0.take_survivor_step(to, step).await {
+            Ok(()) => Response::Changed,
+            Err(error) => Response::Failed(error),
+        }
+    }
+
+    async fn write_loss(&self, sender: &Caller, loss: &Loss) -> Response {
+        if sender.cluster != self.0.cluster.membership.cluster() {
+            return failed("only a server of this cluster may record a loss");
+        }
+        match self.0.write_loss(loss.clone()).await {
             Ok(()) => Response::Changed,
             Err(error) => Response::Failed(error),
         }

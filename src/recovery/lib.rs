@@ -7,6 +7,7 @@
 //! | `restore` | watches the store: restores at bootstrap, and fences a server whose cluster was replaced |
 //! | `command` | `operator raft recover` on a running server |
 //! | `disk` | continues a cluster from one server's disk, at that server's next start |
+//! | `losses` | records lost writes in the replicated state, and warns of them |
 //! | `succession` | records which cluster has replaced which, and moves a client to the successor |
 //!
 //! This crate is a part of `quorate` and promises nothing. Programs depend on `quorate`.
@@ -17,6 +18,8 @@ pub mod disk;
 mod follow;
 mod handle;
 mod handler;
+mod loss_warnings;
+mod losses;
 mod lost_writes;
 mod restore;
 mod server;

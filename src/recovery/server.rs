@@ -11,7 +11,7 @@ use quorate_config::Config;
 use quorate_formation::bootstrap::BootstrapDriver;
 use quorate_raft::Raft;
 use quorate_server::serve::backups::{BackupStatus, Stores};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 
 use crate::succession::Successions;
 
@@ -28,6 +28,8 @@ pub(crate) struct ServerRecovery {
     /// Whether the data directory may have a succession that this server has to finish before it
     /// restarts. Locked while that record is read or written.
     pub(crate) is_succession_due: Mutex<bool>,
+    /// Tells that the data directory has a new loss of writes.
+    pub(crate) loss_recorded: Notify,
     pub(crate) config: Arc<Config>,
     pub(crate) dir: DataDir,
     pub(crate) clock: Arc<Clock>,

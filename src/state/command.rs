@@ -8,7 +8,8 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use quorate_base::types::{
-    AutopilotConfig, Check, Coordinate, Locality, NodeId, NodeName, Service, Session, SessionId,
+    AutopilotConfig, Check, Coordinate, Locality, Named, NodeId, NodeName, Service, Session,
+    SessionId,
 };
 use serde::{Deserialize, Serialize};
 
@@ -108,6 +109,8 @@ pub enum Command {
     FireEventKeepingOlder(UserEvent),
     /// Records that all servers run at least this version. A lower one changes nothing.
     RaiseVersion(super::Version),
+    /// Records a loss of writes, or acknowledges those that are recorded.
+    Losses(Box<Named<super::losses::Change>>),
 }
 
 impl Command {

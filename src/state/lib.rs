@@ -20,6 +20,7 @@ mod import;
 mod key;
 mod kv;
 pub mod limits;
+pub mod losses;
 mod map;
 pub mod operator_limits;
 pub mod parts;
@@ -89,6 +90,7 @@ pub struct State {
     prepared: prepared::Queries,
     limits: operator_limits::Limits,
     version: Option<Version>,
+    losses: losses::Losses,
 }
 
 impl State {
@@ -143,6 +145,7 @@ impl State {
             Command::Prepared(write) => return self.write_prepared(index, &write.0, changes),
             Command::SetLimits(change) => return self.limits.apply(&change.0),
             Command::RaiseVersion(version) => self.version = self.version.max(Some(*version)),
+            Command::Losses(change) => self.losses.apply(&change.0),
             Command::FireEvent(event) => {
                 self.tables.events.add(index, event);
                 changes.note(Topic::Events);

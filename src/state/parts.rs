@@ -140,6 +140,7 @@ impl Command {
             | Self::SetAutopilot { .. }
             | Self::SetLimits(_)
             | Self::RaiseVersion(_)
+            | Self::Losses(_)
             | Self::Restore { .. } => false,
         }
     }

@@ -2,18 +2,19 @@
 
 use super::codec::Section;
 use super::{
-    Command, PreparedWrite, Query, RestoreStep, TxnOp, Version, acl, enrolment, operator_limits,
+    Command, PreparedWrite, Query, RestoreStep, TxnOp, Version, acl, enrolment, losses,
+    operator_limits,
 };
 
 pub const V0_9: Version = Version::new(0, 9);
-const V0_10: Version = Version::new(0, 10);
+pub const V0_10: Version = Version::new(0, 10);
 
 /// The previous release. An agent talks to no older one, so the tables do not tell older ones apart.
 pub const OLDEST: Version = V0_9;
 
 /// The last release that added a command, or a rule that depends on the cluster version. A leader
 /// records no later version, because that would keep out servers that can apply the whole log.
-pub const NEWEST_IN_LOG: Version = V0_9;
+pub const NEWEST_IN_LOG: Version = V0_10;
 
 /// The first version that can apply a command. No match here has a wildcard, so that a new command
 /// does not compile without its version.
@@ -35,6 +36,9 @@ pub fn command_since(command: &Command) -> Version {
         | Command::FireEvent(_)
         | Command::FireEventKeepingOlder(_) => V0_9,
         Command::RaiseVersion(version) => *version,
+        Command::Losses(change) => match change.0 {
+            losses::Change::Record(_) | losses::Change::Acknowledge => V0_10,
+        },
         Command::Txn(ops) => ops.iter().map(operation_since).fold(V0_9, Version::max),
         Command::Restore { step, .. } => match step {
             RestoreStep::Begin
@@ -56,7 +60,6 @@ pub fn command_since(command: &Command) -> Version {
             | acl::Change::SetPrimary(_) => V0_9,
         },
         Command::Enrolment(command) => match *command.change {
-            // No leader of 0.10 creates such an admission, so it does not count for `NEWEST_IN_LOG`.
             enrolment::Change::Admit(ref admission) if admission.needs_named_fields() => V0_10,
             enrolment::Change::AddCa { .. }
             | enrolment::Change::Admit(_)
@@ -111,6 +114,7 @@ pub(crate) const fn section_since(section: Section) -> Version {
         | Section::Groups
         | Section::ServerChain
         | Section::NameConflicts => V0_9,
+        Section::Losses => V0_10,
     }
 }
 

@@ -216,6 +216,7 @@ impl State {
             server_chain: _,
             limits: _,
             version: _,
+            losses: _,
             prepared,
         } = self;
         let Tables {
@@ -362,6 +363,8 @@ impl State {
         self.tables.events = old.tables.events.clone();
         self.limits = old.limits.clone();
         self.version = old.version;
+        // A restore brings no lost write back, and must not end a warning or undo its acknowledgement.
+        self.losses.merge(&old.losses);
         self.with_removals(old.removals.clone())
     }
 

@@ -15,8 +15,9 @@ use quorate_autojoin::bootstrap;
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::why::Readiness;
 use quorate_base::acl::{Grant, Object};
-use quorate_base::types::{ClusterId, NodeId, NodeName, RaftId, SessionId};
+use quorate_base::types::{ClusterId, Named, NodeId, NodeName, RaftId, SessionId};
 use quorate_state::acl::{Comparison, Offer, Piece, Primary, Pull, Question};
+use quorate_state::losses::Loss;
 use quorate_state::{Applied, Command, RemovalEntry, SessionEntry};
 
 use super::wan::{Greeting, Hello, Part, WanRequest};
@@ -230,6 +231,9 @@ calls! {
     }
     survivor_step(to: RaftId, step: super::SurvivorStep) -> () {
         Request::SurvivorStep(to, step), Response::Changed => ()
+    }
+    record_loss(loss: Loss) -> () {
+        Request::RecordLoss(Box::new(Named(loss))), Response::Changed => ()
     }
     check_store() -> () {
         Request::CheckStore, Response::Changed => ()

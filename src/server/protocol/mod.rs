@@ -27,8 +27,11 @@ use quorate_autojoin::bootstrap;
 use quorate_autojoin::bootstrap::machines::Addresses;
 use quorate_autojoin::why::Readiness;
 use quorate_base::acl::{Grant, Initiator, Object};
-use quorate_base::types::{ClusterId, NodeId, NodeName, RaftId, Reason, SessionId, encode_exact};
+use quorate_base::types::{
+    ClusterId, Named, NodeId, NodeName, RaftId, Reason, SessionId, encode_exact,
+};
 use quorate_state::acl::{Offer, Piece, Primary, Pull, Question};
+use quorate_state::losses::Loss;
 use quorate_state::{Applied, Command, RemovalEntry, SessionEntry};
 use serde::{Deserialize, Serialize};
 
@@ -158,6 +161,8 @@ pub enum Request {
     Survivor,
     /// Tells the server with this raft id its part in a recovery.
     SurvivorStep(RaftId, SurvivorStep),
+    /// Asks the leader to write a loss of writes to the log.
+    RecordLoss(Box<Named<Loss>>),
 }
 
 /// What a recovery asks of a server whose cluster is lost or replaced (ADR 84).

@@ -5,7 +5,7 @@ use quorate_api::enrolment::Operation;
 use quorate_api::{Edit, Replication};
 use quorate_base::acl::Level::{self, Read, Write};
 use quorate_base::acl::Resource::{self, Acl, Keyring, Operator};
-use quorate_state::releases::{V0_9, query_since};
+use quorate_state::releases::{V0_9, V0_10, query_since};
 use quorate_state::{Command, Version};
 
 use super::Request;
@@ -84,6 +84,7 @@ impl Request {
             | Self::AdmittedServers
             | Self::Survivor
             | Self::SurvivorStep(..)      => (V0_9, Direct, Server, None),
+            Self::RecordLoss(_)           => (V0_10, Direct, Server, None),
             // The handlers of `Why` and `Report` decide how much each sender gets.
             Self::Why
             | Self::Report(_)

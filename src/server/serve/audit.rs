@@ -371,6 +371,8 @@ fn describe_write(command: &Command) -> Description {
         Command::Restore { .. } => ("snapshot.upload", Vec::new()),
         Command::SetAutopilot { .. } => ("operator.autopilot", Vec::new()),
         Command::RaiseVersion(version) => one("operator.cluster-version", &version.to_string()),
+        // Servers record losses without a caller, so only the acknowledgement gets here.
+        Command::Losses(_) => ("operator.acknowledge-loss", Vec::new()),
         Command::SetLimits(change) => describe_limits(&change.0),
         Command::RemoveServer(removal) => one("operator.remove-peer", &removal.raft_id.to_string()),
         Command::Acl(_) => ("acl.write", Vec::new()),

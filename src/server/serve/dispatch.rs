@@ -169,6 +169,7 @@ impl Local {
             | Request::CheckStore
             | Request::Survivor
             | Request::SurvivorStep(..)
+            | Request::RecordLoss(_)
             | Request::Predecessors
             | Request::BackupView
             | Request::Report(_)

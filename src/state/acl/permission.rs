@@ -57,6 +57,7 @@ impl State {
             Command::SetAutopilot { .. }
             | Command::SetLimits(_)
             | Command::RaiseVersion(_)
+            | Command::Losses(_)
             | Command::RemoveServer(_) => authorizer.require(Resource::Operator, Write, ""),
             // A backup holds all secrets.
             Command::Restore { .. } | Command::Acl(_) | Command::Enrolment(_) => {

@@ -110,6 +110,7 @@ sections! {
     Groups = "groups" => groups,
     ServerChain = "server-chain" => server_chain,
     NameConflicts = "namesakes" => enrolment as enrolled_nodes::NameConflicts,
+    Losses = "losses" => losses,
 }
 
 /// Why a stored state cannot be read.

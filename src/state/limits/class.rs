@@ -57,6 +57,7 @@ impl Class {
             | Command::SetAutopilot { .. }
             | Command::SetLimits(_)
             | Command::RaiseVersion(_)
+            | Command::Losses(_)
             | Command::Restore { .. } => Self::Vital,
         }
     }

@@ -44,6 +44,7 @@ const LOGS: &[(&str, WriteLog)] = &[
     ("reviewed-nodes", reviewed_nodes),
     ("groups", groups),
     ("skipped-indexes", skipped_indexes),
+    ("losses", lost_writes),
 ];
 
 #[test]
@@ -73,6 +74,7 @@ fn kind(command: &Command) -> String {
             let stored = postcard::to_allocvec(&command.change).unwrap();
             format!("Enrolment {}", stored[0])
         }
+        Command::Losses(change) => format!("Losses {:?}", discriminant(&change.0)),
         Command::Prepared(write) => format!("Prepared {:?}", discriminant(&write.0)),
         Command::Restore { step, .. } => format!("Restore {:?}", discriminant(step)),
         Command::SetLimits(change) => format!("SetLimits {:?}", discriminant(&*change.0)),
@@ -532,6 +534,20 @@ fn skipped_indexes(log: &mut Log) {
     let step = RestoreStep::Skip(2);
     log.apply(Command::Restore { id: 0, step });
     log.apply(set("after", "1", None));
+}
+
+/// More losses of each kind than the state keeps, and the restore of a backup that has some.
+fn lost_writes(log: &mut Log) {
+    use losses::{Change, Loss, LossCause};
+
+    let record = |cause| Command::from(Change::Record(Loss::new(cause, 1)));
+    log.apply(record(LossCause::SnapshotRestored));
+    let backup = log.state.clone();
+    let clusters = || (0..70).map(ClusterId::new);
+    log.apply_all(clusters().map(|cluster| record(LossCause::GivenUp { cluster })));
+    log.apply(Change::Acknowledge);
+    log.apply_all(clusters().map(|from| record(LossCause::Empty { from })));
+    log.restore(&backup, RestoreStep::Commit);
 }
 
 fn cluster_version(log: &mut Log) {

@@ -1,0 +1,197 @@
+//! Brings the losses that this server knows of into the replicated state, and warns of all losses.
+//!
+//! A loss is often noticed when nothing can be written: there is no leader, the state is about to be
+//! replaced, or a server is too old for the command. So every loss first waits in the data directory.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use quorate_api::NodeError;
+use quorate_api::warnings::TICK;
+use quorate_base::datadir::{DataDir, DataDirError};
+use quorate_base::host::{lock, sleep_to_tick};
+use quorate_base::log::{debug, warn};
+use quorate_base::types::{ClusterId, chain};
+use quorate_formation::server::identity::HandedOver;
+use quorate_server::protocol::{call, cluster_version};
+use quorate_state::Command;
+use quorate_state::losses::{Change, Loss, LossCause, Losses};
+use quorate_state::releases::V0_10;
+
+use crate::disk::Intent;
+use crate::loss_warnings;
+use crate::server::ServerRecovery;
+use crate::succession::{SHARE_INTERVAL, TIMEOUT};
+
+/// Name of the record of the losses that are not in the log yet.
+const RECORD: &str = "pending-losses";
+
+/// Held while the record is changed, so that a removal cannot overwrite a loss that was just added.
+static CHANGING: Mutex<()> = Mutex::new(());
+
+/// Stores a loss until the cluster has it. A loss with the same cause is replaced. Does blocking I/O.
+///
+/// The task reads the record when it starts. On a running server, use [`ServerRecovery::record_loss`].
+pub(crate) fn remember(dir: &DataDir, cause: LossCause, now_ms: u64) -> Result<(), DataDirError> {
+    change(dir, |losses| losses.add(Loss::new(cause, now_ms))).map(drop)
+}
+
+/// The clusters that an operator has given up, as far as the log may not have that yet. Does blocking I/O.
+#[cfg_attr(
+    not(test),
+    expect(dead_code, reason = "the choice between two sides will read it")
+)]
+pub(crate) fn pending_given_up(dir: &DataDir) -> Result<BTreeSet<ClusterId>, DataDirError> {
+    Ok(pending(dir)?.given_up())
+}
+
+fn pending(dir: &DataDir) -> Result<Losses, DataDirError> {
+    Ok(dir.load(RECORD)?.unwrap_or_default())
+}
+
+/// Returns the record after the change.
+fn change(dir: &DataDir, edit: impl FnOnce(&mut Losses)) -> Result<Losses, DataDirError> {
+    let _changing = lock(&CHANGING);
+    let mut losses = pending(dir)?;
+    edit(&mut losses);
+    if losses.is_empty() {
+        dir.remove(RECORD)?;
+    } else {
+        dir.store(RECORD, &losses)?;
+    }
+    Ok(losses)
+}
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(server: Arc<ServerRecovery>) {
+    let mut waiting = server.load_pending().await;
+    loop {
+        server.warn_of_losses(&waiting);
+        if let Err(error) = Box::pin(server.hand_in(&mut waiting)).await {
+            debug!(target: "agent.server", error, "cannot write a loss to the log, will retry");
+            sleep_to_tick(SHARE_INTERVAL).await;
+        }
+        tokio::select! {
+            biased;
+            () = server.loss_recorded.notified() => waiting = server.load_pending().await,
+            () = sleep_to_tick(TICK) => {}
+        }
+    }
+}
+
+impl ServerRecovery {
+    /// Stores a loss that has just happened, and wakes the task that writes it to the log.
+    pub(crate) async fn record_loss(&self, cause: LossCause) -> Result<(), DataDirError> {
+        let now_ms = self.clock.now_ms();
+        let stored = self.dir.work(move |dir| remember(dir, cause, now_ms));
+        stored.await?;
+        self.loss_recorded.notify_one();
+        Ok(())
+    }
+
+    /// This server's cluster, if what is written to it now will last. That excludes a cluster whose
+    /// state a restore is about to replace, and one that this server is leaving.
+    pub(crate) async fn lasting_cluster(&self) -> Option<ClusterId> {
+        let membership = &self.cluster.membership;
+        let own = membership.cluster()?;
+        let status = self.raft.status();
+        let has_its_data = self
+            .backups
+            .may_back_up(&self.raft.shared_state(), &membership.predecessors());
+        if status.leader.is_none() || !has_its_data || self.bootstrap.is_held() {
+            return None;
+        }
+        let raft_id = status.id;
+        let is_leaving = self.dir.work(move |dir| {
+            let handed_over = HandedOver::load(dir)?.is_some_and(|data| data.raft_id == raft_id);
+            Ok::<_, DataDirError>(handed_over || Intent::load(dir)?.is_some())
+        });
+        matches!(is_leaving.await, Ok(false)).then_some(own)
+    }
+
+    /// Writes a loss to the log. Fails unless this server leads.
+    pub(crate) async fn write_loss(&self, loss: Loss) -> Result<(), NodeError> {
+        let command = Command::from(Change::Record(loss));
+        cluster_version::check(&command, &self.raft, &self.cluster.gossip)?;
+        let written = self.raft.write(command).await;
+        written
+            .map(drop)
+            .map_err(|error| NodeError::Failed(chain(&error)))
+    }
+
+    async fn load_pending(&self) -> Losses {
+        self.dir.work(pending).await.unwrap_or_else(|error| {
+            warn!(target: "agent.server", error = %chain(&error), "cannot read the record of lost writes");
+            Losses::default()
+        })
+    }
+
+    fn warn_of_losses(&self, waiting: &Losses) {
+        // The leader stores the loss before it restores the backup, which may still fail.
+        let losses = if self.backups.awaits_restore(&self.raft) {
+            let mut earlier = waiting.clone();
+            let is_restore = |loss: &&Loss| matches!(loss.cause, LossCause::BackupRestored { .. });
+            for loss in waiting.iter().filter(is_restore) {
+                earlier.remove(loss);
+            }
+            earlier
+        } else {
+            let mut all = self.raft.shared_state().losses().clone();
+            all.merge(waiting);
+            all
+        };
+        loss_warnings::show(&self.warnings, &losses, self.clock.now_ms());
+    }
+
+    /// Sends the waiting losses to the leader, if the cluster can take them, and then forgets them.
+    async fn hand_in(&self, waiting: &mut Losses) -> Result<(), String> {
+        if waiting.is_empty() || cluster_version::cluster_version(&self.raft.shared_state()) < V0_10
+        {
+            return Ok(());
+        }
+        let Some(own) = self.lasting_cluster().await else {
+            return Ok(());
+        };
+        if waiting.given_up().contains(&own) {
+            return Ok(());
+        }
+        for loss in waiting.clone().iter().cloned() {
+            self.send_to_leader(loss.clone()).await?;
+            let removed = self
+                .dir
+                .work(move |dir| change(dir, |losses| losses.remove(&loss)));
+            *waiting = removed.await.map_err(|error| chain(&error))?;
+        }
+        Ok(())
+    }
+
+    async fn send_to_leader(&self, loss: Loss) -> Result<(), String> {
+        let status = self.raft.status();
+        let (leader, peer) = status.leader.ok_or("there is no leader")?;
+        if leader == status.id {
+            return self.write_loss(loss).await.map_err(|error| chain(&error));
+        }
+        let pool = self.cluster.router.pool();
+        // The leader answers only after a majority has stored the entry.
+        let sent = call::record_loss(loss).send(pool, peer.rpc_addr, TIMEOUT * 5);
+        sent.await.map_err(|error| chain(&error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_cause_is_one_loss() {
+        let dir = DataDir::memory();
+        let cluster = ClusterId::new(u128::MAX);
+        for now_ms in [1, 2] {
+            remember(&dir, LossCause::GivenUp { cluster }, now_ms).unwrap();
+            remember(&dir, LossCause::SnapshotRestored, now_ms).unwrap();
+        }
+        assert_eq!(pending(&dir).unwrap().iter().count(), 2);
+        assert_eq!(pending_given_up(&dir).unwrap(), [cluster].into());
+    }
+}
