@@ -10,6 +10,9 @@
 //! A restore passes a whole backup through the log. Its upload causes no snapshot, which would only
 //! store it again. Its end causes one, after which the whole log goes, so that a start reads the
 //! restored state once.
+//!
+//! The snapshot of a recovery delays all locks, and would do so again at each start. So the end of
+//! that delay causes a snapshot too.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,6 +21,7 @@ use std::sync::{Arc, Mutex};
 use openraft::errors::Fatal;
 use quorate_base::host::lock;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 
 use super::machine::{Machine, Published};
 use super::network::Connector;
@@ -158,16 +162,32 @@ impl Compaction {
             let is_restored = self.published.log_sizes.restored() > covered;
             let is_due =
                 entries >= threshold && entries >= self.published.key_count() / KEYS_PER_ENTRY;
-            let is_overdue = entries / threshold >= THRESHOLDS_MAX || budgets > 0 || is_restored;
+            let (now, delay_end) = (
+                Instant::now(),
+                self.published.lock_delays.stored_for_all_keys(),
+            );
+            // A snapshot replaces the last one only if it has a later entry.
+            let has_spent_delay = delay_end.is_some_and(|end| end <= now) && entries > 0;
+            let is_overdue = entries / threshold >= THRESHOLDS_MAX
+                || budgets > 0
+                || is_restored
+                || has_spent_delay;
             // openraft ignores a snapshot request while it is already writing a snapshot. So
             // request again when that snapshot is done, or after another threshold or budget.
-            let round = Some((covered, entries / threshold, budgets, is_restored));
+            let round = Some((
+                covered,
+                entries / threshold,
+                budgets,
+                is_restored,
+                has_spent_delay,
+            ));
             if triggered != round && (is_due || is_overdue) {
                 triggered = round;
                 raft.trigger().snapshot().await.ok()?;
             }
             tokio::select! {
                 () = self.snapshots.lost() => raft.trigger().snapshot().await.ok()?,
+                () = sleep_until(delay_end.unwrap_or(now)), if delay_end > Some(now) => {}
                 changed = applied.changed() => changed.ok()?,
                 changed = snapshot.changed() => changed.ok()?,
             }

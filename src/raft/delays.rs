@@ -32,6 +32,8 @@ struct Table {
     /// counts towards the quota once it is deleted.
     until: HashMap<KeyHash, Instant>,
     swept: Option<Instant>,
+    /// When the delay of all keys ends, for as long as the latest snapshot has it.
+    stored_for_all_keys: Option<Instant>,
 }
 
 /// A running delay, as a snapshot stores it. Clocks differ, so it has a duration and no end.
@@ -88,7 +90,8 @@ impl LockDelays {
 
     /// The delays that are running, for a snapshot.
     pub(super) fn running(&self) -> Vec<StoredDelay> {
-        let (now, table) = (Instant::now(), lock(&self.0));
+        let (now, mut table) = (Instant::now(), lock(&self.0));
+        table.stored_for_all_keys.take_if(|until| *until <= now);
         let running = table.until.iter().filter(|(_, until)| **until > now);
         running
             .map(|(key_hash, until)| StoredDelay {
@@ -102,7 +105,14 @@ impl LockDelays {
     pub(super) fn restart(&self, stored: &[StoredDelay]) {
         let now = Instant::now();
         let end = |delay: &StoredDelay| (delay.key_hash, now + delay.remaining.min(DELAY_MAX));
-        lock(&self.0).until = stored.iter().map(end).collect();
+        let mut table = lock(&self.0);
+        table.until = stored.iter().map(end).collect();
+        table.stored_for_all_keys = table.until.get(&ANY_KEY).copied();
+    }
+
+    /// When the delay of all keys ends or has ended. `None` once a snapshot was begun without it.
+    pub(super) fn stored_for_all_keys(&self) -> Option<Instant> {
+        lock(&self.0).stored_for_all_keys
     }
 
     /// Whether the key's lock delay is still in effect.

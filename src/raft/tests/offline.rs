@@ -106,6 +106,36 @@ async fn recovered_single_server_keeps_all_writes() {
 }
 
 #[tokio::test]
+async fn lock_delay_of_a_recovery_runs_once() {
+    use quorate_state::testing::{on_node, session};
+
+    let cluster = Cluster::on_disk();
+    let node = cluster.bootstrap(&[id(1)]).await.remove(0);
+    let mut begin = session(1, "a", &[], false);
+    if let Command::BeginSession(session) = &mut begin {
+        session.lock_delay = Duration::from_secs(1);
+    }
+    for command in [on_node("a", None, Vec::new()), begin] {
+        within(node.write(command)).await.unwrap();
+    }
+    cluster.stop(node).await;
+    let dir = cluster.dir(id(1)).unwrap();
+    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last, 1).unwrap();
+    offline::drop_covered(&dir, id(1)).unwrap();
+    let recovered = offline::look(&Location::real(&dir), id(1)).unwrap();
+
+    let node = cluster.start(id(1)).await;
+    until(&node, "a snapshot", |status| {
+        status.snapshot > recovered.snapshot
+    })
+    .await;
+    assert!(!node.is_lock_delayed("any"));
+    cluster.stop(node).await;
+    let node = cluster.start(id(1)).await;
+    assert!(!node.is_lock_delayed("any"));
+}
+
+#[tokio::test]
 async fn recovery_steps_are_idempotent() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 5).await;
