@@ -1,6 +1,7 @@
 //! `operator`: commands for raft and autopilot.
 
 mod abandon;
+mod acknowledge_loss;
 mod autopilot;
 mod limits;
 mod list_peers;
@@ -46,6 +47,7 @@ pub(super) enum Raft {
     RemovePeer(peers::RemovePeer),
     TransferLeader(peers::TransferLeader),
     Recover(recover::Recover),
+    AcknowledgeLoss(acknowledge_loss::AcknowledgeLoss),
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -67,6 +69,7 @@ impl Operator {
             Self::Raft(Raft::RemovePeer(remove)) => remove.run(world).await,
             Self::Raft(Raft::TransferLeader(transfer)) => transfer.run(world).await,
             Self::Raft(Raft::Recover(recover)) => recover.run(world).await,
+            Self::Raft(Raft::AcknowledgeLoss(acknowledge)) => acknowledge.run(world).await,
             Self::Autopilot(Autopilot::GetConfig(get)) => get.run(world).await,
             Self::Autopilot(Autopilot::SetConfig(set)) => set.run(world).await,
             Self::Autopilot(Autopilot::State(state)) => state.run(world).await,

@@ -56,6 +56,19 @@ async fn transfer_leader_takes_optional_target() {
 }
 
 #[tokio::test]
+async fn acknowledgement_of_losses_can_be_repeated_and_reports_a_failure() {
+    let served = serve_fake().await;
+    let words = ["operator", "raft", "acknowledge-loss"];
+    for _ in 0..2 {
+        let text = "All recorded losses are acknowledged\n";
+        assert_eq!(run(&served, &words).await, done(text));
+    }
+    served.node.fail(NodeError::Failed("no room".to_owned()));
+    let text = "Error acknowledging the loss: Unexpected response code: 500 (no room)\n";
+    assert_eq!(run(&served, &words).await, failed(text));
+}
+
+#[tokio::test]
 async fn abandon_names_proposal_and_members() {
     let served = serve_fake().await;
     let abandon = ["operator", "bootstrap", "abandon"];

@@ -343,6 +343,13 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     )
     .vital(Always),
     cluster(
+        "/v1/operator/raft/acknowledge-loss",
+        PUT,
+        Servers,
+        &operator::acknowledge_loss,
+    )
+    .vital(Always),
+    cluster(
         "/v1/operator/autopilot/configuration",
         GET_PUT,
         Servers,

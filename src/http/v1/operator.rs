@@ -6,6 +6,7 @@ use axum::http::Method;
 use quorate_api::backups::{Choice, Purpose, Source};
 use quorate_api::node::PeerName;
 use quorate_base::acl::{Initiator, Level, Resource};
+use quorate_state::losses::Change;
 
 use crate::json::agent::RaftConfigurationJson;
 use crate::server::endpoint::Context;
@@ -51,6 +52,12 @@ pub(crate) async fn transfer_leader(context: Context, request: ApiRequest) -> Ha
     let to = request.params.non_empty("id").map(str::to_owned);
     context.node.transfer_leader(to).await?;
     Reply::json(&request.params, &serde_json::json!({"Success": true}))
+}
+
+/// Ends the warnings about all losses of writes that the cluster has recorded.
+pub(crate) async fn acknowledge_loss(context: Context, request: ApiRequest) -> HandlerResult {
+    context.node.apply(Change::Acknowledge.into()).await?;
+    Reply::json(&request.params, &true)
 }
 
 /// Withdraws this server from a stuck attempt to bootstrap a cluster.
