@@ -239,7 +239,7 @@ def upgrade_chart(_production: Installation) -> None:
         site.apply()
         site.await_voters()
         site.await_client()
-    wait_until("the cluster has the new version", lambda: "cluster_version = 0.9" in site.run("quorate info"))
+    wait_until("the cluster has the new version", lambda: "cluster_version = 0.10" in site.run("quorate info"))
     check_warnings(site)
     uninstall(site)
 

@@ -15,8 +15,8 @@ use crate::support::{
 
 /// The version of the previous release.
 const PREVIOUS: &str = "0.9";
-/// The cluster version once all servers are upgraded. This release adds no command to the log.
-const UPGRADED: &str = "0.9";
+/// The cluster version once all servers are upgraded.
+const UPGRADED: &str = "0.10";
 const GROUP: &str = "/v1/secure-join/group/web";
 
 fn released() -> String {
