@@ -39,13 +39,6 @@ pub struct ArchiveMeta {
     pub version: u8,
 }
 
-impl ArchiveMeta {
-    /// When the snapshot was taken. Consul's ids end with that time too.
-    pub fn taken_ms(&self) -> Option<u64> {
-        self.id.rsplit('-').next()?.parse().ok()
-    }
-}
-
 /// An archive whose checksums match, with what was made of its `state.bin`.
 pub struct Archive<T = ()> {
     pub meta: ArchiveMeta,

@@ -20,9 +20,6 @@ pub trait Recovery: Send + Sync {
 
     /// Decrypts one of them.
     fn read_backup(&self, url: String) -> Pending<'_, Chunks>;
-
-    /// Tells operators that a snapshot from this time has been restored through this agent.
-    fn show_restore(&self, taken_ms: Option<u64>);
 }
 
 /// The body of `/v1/operator/raft/recover`.

@@ -19,7 +19,7 @@ pub mod stop;
 pub use import::History;
 pub use location::{Credentials, Location, Service};
 pub use manifest::{Fork, Manifest, Order, Phase, Purpose, Signature, UNKNOWN_SOURCE};
-pub use records::{Backup, Machine, Name, Position, Restored, Server, SuccessorRecord};
+pub use records::{Backup, Machine, Name, Position, Server, SuccessorRecord};
 
 #[cfg(test)]
 mod tests;

@@ -191,12 +191,3 @@ pub struct SuccessorRecord {
     /// The index that it begins with.
     pub index: u64,
 }
-
-/// Tells operators that a cluster has begun from a backup.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Restored {
-    pub backup_taken_ms: u64,
-    pub at_ms: u64,
-    /// Names the first of the backup's sessions that never expire.
-    pub sessions_without_ttl: String,
-}

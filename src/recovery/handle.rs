@@ -8,7 +8,7 @@ use quorate_api::backups::{self, BackupAvailability, Choice, RecoveryReport, Sto
 use quorate_api::node::{Chunks, Pending};
 use quorate_api::warnings::Warnings;
 use quorate_api::{ApiCaller, NodeError};
-use quorate_base::host::{Clock, lock};
+use quorate_base::host::lock;
 use quorate_cluster::Cluster;
 use quorate_cluster::machine::OwnMachine;
 use quorate_cluster::startup::Startup;
@@ -20,22 +20,19 @@ use quorate_server::serve::backups::RestoreState;
 use quorate_server::serve::handlers::Handlers;
 use tokio::sync::{Mutex, Notify, watch};
 
-use crate::backups::successions::show_manual_restore;
 use crate::backups::{Backups, api};
 use crate::handler::RecoveryHandler;
 use crate::restore::at_bootstrap::{self, RestoreInputs};
 use crate::server::ServerRecovery;
 use crate::succession::Successions;
-use crate::{follow, losses, lost_writes};
+use crate::{command, follow, losses, lost_writes};
 
 /// The backups and the recovery of a running agent.
 #[derive(Debug, Clone)]
 pub struct Recovery {
     cluster: Cluster,
     /// `None` on a client, which only follows its cluster's successor.
-    server: Option<Arc<ServerRecovery>>,
-    clock: Arc<Clock>,
-    warnings: Warnings,
+    pub(crate) server: Option<Arc<ServerRecovery>>,
 }
 
 /// The state of the recovery at one moment. A client has the default.
@@ -97,13 +94,19 @@ impl Recovery {
                 backups: Arc::clone(&local.backups),
                 is_succession_due: Mutex::new(true),
                 loss_recorded: Notify::new(),
+                empty_start_ordered: Notify::new(),
                 config: Arc::clone(config),
                 dir: startup.dir.clone(),
                 clock: Arc::clone(&startup.clock),
-                warnings: inputs.warnings.clone(),
+                warnings: inputs.warnings,
             });
             tasks.spawn("losses", losses::run(Arc::clone(&server)));
-            tasks.spawn("lost-writes", lost_writes::watch(Arc::clone(&server)));
+            tasks.spawn(
+                "lost-writes",
+                lost_writes::watch_leader(Arc::clone(&server)),
+            );
+            tasks.spawn("restores", lost_writes::watch_restores(Arc::clone(&server)));
+            tasks.spawn("empty-start", command::empty::run(Arc::clone(&server)));
             if let Some(backups) = Backups::new(&server) {
                 let restore = RestoreInputs {
                     directory: startup.directory.clone(),
@@ -129,8 +132,6 @@ impl Recovery {
         Self {
             cluster,
             server: running,
-            clock: Arc::clone(&startup.clock),
-            warnings: inputs.warnings,
         }
     }
 
@@ -174,9 +175,5 @@ impl backups::Recovery for Recovery {
 
     fn read_backup(&self, url: String) -> Pending<'_, Chunks> {
         api::read(self.server.as_deref(), url).boxed()
-    }
-
-    fn show_restore(&self, taken_ms: Option<u64>) {
-        show_manual_restore(&self.warnings, self.clock.now_ms(), taken_ms);
     }
 }

@@ -18,7 +18,7 @@ const END: &str =
 /// Raises, updates or clears both warnings.
 pub(crate) fn show(warnings: &Warnings, losses: &Losses, now_ms: u64) {
     for code in [WarningCode::BackupRestored, WarningCode::WritesLost] {
-        warnings.set_from("losses", code, warning(code, losses, now_ms));
+        warnings.set(code, warning(code, losses, now_ms));
     }
 }
 

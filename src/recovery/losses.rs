@@ -45,7 +45,7 @@ pub(crate) fn pending_given_up(dir: &DataDir) -> Result<BTreeSet<ClusterId>, Dat
     Ok(pending(dir)?.given_up())
 }
 
-fn pending(dir: &DataDir) -> Result<Losses, DataDirError> {
+pub(crate) fn pending(dir: &DataDir) -> Result<Losses, DataDirError> {
     Ok(dir.load(RECORD)?.unwrap_or_default())
 }
 
@@ -145,7 +145,7 @@ impl ServerRecovery {
     }
 
     /// Sends the waiting losses to the leader, if the cluster can take them, and then forgets them.
-    async fn hand_in(&self, waiting: &mut Losses) -> Result<(), String> {
+    pub(crate) async fn hand_in(&self, waiting: &mut Losses) -> Result<(), String> {
         if waiting.is_empty() || cluster_version::cluster_version(&self.raft.shared_state()) < V0_10
         {
             return Ok(());

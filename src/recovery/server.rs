@@ -30,6 +30,8 @@ pub(crate) struct ServerRecovery {
     pub(crate) is_succession_due: Mutex<bool>,
     /// Tells that the data directory has a new loss of writes.
     pub(crate) loss_recorded: Notify,
+    /// Tells that an operator has ordered an empty cluster.
+    pub(crate) empty_start_ordered: Notify,
     pub(crate) config: Arc<Config>,
     pub(crate) dir: DataDir,
     pub(crate) clock: Arc<Clock>,

@@ -4,7 +4,6 @@
 //! DATACENTER/head/NUMBER.json              the manifest; only the highest number counts
 //! DATACENTER/head/probe                    shows whether the store refuses a second create
 //! DATACENTER/CLUSTER/INDEX-RANDOM.backup   an encrypted snapshot
-//! DATACENTER/CLUSTER/restored.json         when the cluster has begun from a backup that may lack writes
 //! DATACENTER/CLUSTER/successor.json        the cluster that has replaced it
 //! DATACENTER/CLUSTER/servers.json          the cluster's servers, from which a deleted manifest is rebuilt
 //! DATACENTER/preflight-RANDOM-*            exist while `quorate preflight` runs
@@ -36,14 +35,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use crate::{Location, Name, Restored};
+use crate::{Location, Name};
 pub use encryption::{Header, Keys, Label, MAGIC};
 use error::Action;
 pub use error::BucketError;
 pub use listing::{StoredBackup, split};
 pub use trial::Trial;
-
-const RESTORED: &str = "restored.json";
 
 /// The time limit for a record, including its retries.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -164,20 +161,6 @@ impl Bucket {
         let found = async { if_present(self.store.head(&self.path(name)).await) };
         let found = self.call((Action::Read, name, RECORD_TIMEOUT), found);
         Ok(found.await?.map(|object| object.size))
-    }
-
-    pub async fn restored(&self, cluster: ClusterId) -> Result<Option<Restored>, BucketError> {
-        self.read(&format!("{cluster}/{RESTORED}")).await
-    }
-
-    pub async fn set_restored(
-        &self,
-        cluster: ClusterId,
-        restored: &Restored,
-    ) -> Result<(), BucketError> {
-        // A repeated restore keeps the first record, because a retention rule may forbid overwrites.
-        let name = format!("{cluster}/{RESTORED}");
-        self.create(&name, restored).await.map(drop)
     }
 
     pub async fn delete(&self, name: Name) -> Result<(), BucketError> {

@@ -1,13 +1,9 @@
-//! Keeps the data of a server whose leader lacks writes that the server knows to be committed, and
-//! reports the loss (ADR 63). The server restarts, and joins its cluster again as a new one.
+//! Keeps the data of a server whose leader lacks writes that the server knows to be committed
+//! (ADR 63). The server restarts, and joins its cluster again as a new one.
 
-use quorate_api::warnings::Warnings;
-use quorate_base::datadir::owner::former_folder;
 use quorate_base::datadir::{DataDir, DataDirError};
 use quorate_base::log::error;
-use quorate_base::telemetry::rfc3339;
-use quorate_base::types::duration::millis;
-use quorate_base::types::{RaftId, Warning, WarningCode, chain};
+use quorate_base::types::{RaftId, chain};
 use quorate_cluster::End;
 use serde::{Deserialize, Serialize};
 
@@ -33,31 +29,6 @@ impl LostWrites {
             Ok(()) => End::Restart,
             Err(error) => End::Failed(format!("record a loss of writes: {}", chain(&error))),
         }
-    }
-
-    /// Raises the warning for a recent loss.
-    pub async fn report(dir: &DataDir, warnings: &Warnings, now_ms: u64) {
-        let code = WarningCode::WritesLost;
-        if let Ok(Some(loss)) = dir.work(Self::load).await
-            && now_ms.saturating_sub(loss.at_ms) < millis(code.clear_after())
-        {
-            warnings.note(code, loss.warning());
-        }
-    }
-
-    fn warning(self) -> Warning {
-        Warning::new(
-            format!(
-                "at {} this server found that the cluster has lost acknowledged writes, as after a \
-                 revert of another server's disk",
-                rfc3339(self.at_ms)
-            ),
-            format!(
-                "The folder {} in this server's data directory still has them. To read them, follow \
-                 \"Revert a server\" in the manual. Repeat recent revocations of tokens and nodes.",
-                former_folder(self.raft_id)
-            ),
-        )
     }
 }
 

@@ -226,8 +226,6 @@ fn state() -> State {
 }
 
 impl backups::Recovery for FakeNode {
-    fn show_restore(&self, _taken_ms: Option<u64>) {}
-
     fn stored_backups(&self) -> Pending<'_, Vec<backups::StoredBackup>> {
         ready(Err(NodeError::NoLeader)).boxed()
     }

@@ -103,9 +103,6 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         let keeps_acls = last == RestoreStep::Commit;
         replicate(&context, verified.export, verified.len, last).await?;
         info!(target: "agent", index = verified.index, "restored snapshot");
-        if !context.is_remote() {
-            context.node.recovery().show_restore(verified.taken_ms);
-        }
         let mut report = verified.report;
         // This fails if the restore has replaced the caller's token, and so all ACL objects.
         let now = current_acls(&context).await.unwrap_or_default();
@@ -164,7 +161,6 @@ type Export = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 /// An upload that can be restored.
 struct Verified {
     index: u64,
-    taken_ms: Option<u64>,
     export: Export,
     /// About how many bytes `export` writes.
     len: usize,
@@ -208,7 +204,6 @@ fn verify(mut file: File, others_max: usize, current: Vec<Object>) -> io::Result
     };
     Ok(Verified {
         index: archive.meta.index,
-        taken_ms: archive.meta.taken_ms(),
         export,
         len: archive.meta.size,
         state_bytes,

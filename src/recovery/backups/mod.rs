@@ -8,7 +8,6 @@ pub(crate) mod last;
 mod prune;
 mod revocations;
 mod schedule;
-pub(crate) mod successions;
 pub(crate) mod upload;
 
 use std::sync::Arc;
@@ -65,11 +64,7 @@ impl Backups {
         let locations = self.stores.config.locations().enumerate();
         let schedules = locations.map(|(at, location)| schedule::run(&self, at, location));
         let schedules = join_all(schedules.collect::<Vec<_>>());
-        tokio::join!(
-            schedules,
-            follower::watch_leader(&self),
-            Box::pin(successions::show_restore(&self))
-        );
+        tokio::join!(schedules, follower::watch_leader(&self));
     }
 
     fn is_leader(&self) -> bool {

@@ -4,6 +4,7 @@
 //! The operator's word stands in for the cloud's proof that the old machines are gone. From there on
 //! the store's driver does what it does unattended, and a leader can still object.
 
+pub(crate) mod empty;
 mod store;
 mod survey;
 mod survivor;
@@ -22,6 +23,7 @@ use quorate_cluster::End;
 use quorate_server::protocol::{SurvivorStep, call};
 use tokio::time::{Instant, sleep};
 
+use self::empty::EmptyStart;
 use self::survey::{Recipient, Survey};
 use crate::disk::{SUCCESSION, former};
 use crate::server::ServerRecovery;
@@ -52,7 +54,9 @@ impl ServerRecovery {
             return invalid(report.obstacle.as_deref().unwrap_or(FACTS_CHANGED));
         };
         warn!(target: "agent", detail = report.lines.join(" "), "an operator has ordered a recovery");
-        Box::pin(self.apply(&plan, &survey, choice)).await?;
+        let start = EmptyStart::of(&plan, &survey.facts, choice);
+        let applying = Box::pin(self.apply(&plan, &survey, choice));
+        Box::pin(self.with_empty_start(start, applying)).await?;
         report.lines = vec![words::outcome(&plan, &survey)];
         Ok(report)
     }

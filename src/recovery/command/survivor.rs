@@ -8,8 +8,6 @@ use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::recovery::{Continuation, Survivor};
 use quorate_base::datadir::DataDirError;
 use quorate_base::log::warn;
-use quorate_base::telemetry::rfc3339;
-use quorate_base::types::duration::millis;
 use quorate_base::types::{ClusterId, RaftId, Warning, WarningCode};
 use quorate_cluster::End;
 use quorate_cluster::membership::cluster_id::store_predecessors;
@@ -59,23 +57,6 @@ impl ServerRecovery {
         let stored = self.dir.work(|dir| dir.load::<Continuation>(CONTINUATION));
         let continued = stored.await.ok()??;
         (self.cluster.membership.cluster() == Some(continued.to)).then_some(continued)
-    }
-
-    /// Warns of a recent recovery from this server's disk.
-    pub(crate) async fn report_continuation(&self) {
-        let code = WarningCode::WritesLost;
-        if let Some(Continuation { from, at_ms, .. }) = self.continuation().await
-            && self.clock.now_ms().saturating_sub(at_ms) < millis(code.clear_after())
-        {
-            let at = rfc3339(at_ms);
-            let warning = Warning::new(
-                format!(
-                    "at {at} this server's disk continued cluster {from}; any writes that only its other servers had are lost"
-                ),
-                "Repeat the revocations of tokens and nodes that were made shortly before the outage.",
-            );
-            self.warnings.note(code, warning);
-        }
     }
 
     /// Takes a step that is meant for the raft node `to`. Each is on disk when this returns.

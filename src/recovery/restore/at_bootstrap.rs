@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use quorate_api::backups::BackupAvailability;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::bucket::{Bucket, BucketError, Header};
-use quorate_backup::{Manifest, Name, Restored};
+use quorate_backup::{Manifest, Name};
 use quorate_base::host::{chunked, lock, run_blocking};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
@@ -21,6 +21,7 @@ use quorate_formation::server::identity::HandedOver;
 use quorate_http::archive;
 use quorate_raft::{Raft, Status};
 use quorate_server::serve::backups::Stores;
+use quorate_state::losses::LossCause;
 use quorate_state::{Applied, Command, RestoreStep, SessionsOf, State};
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
@@ -285,13 +286,17 @@ impl Successor<'_> {
         let mut sessions = state.sessions(&SessionsOf::All);
         sessions.retain(|entry| entry.session.ttl.is_none());
         let (header, ..) = bucket.header(&name.to_string()).await?;
-        let restored = Restored {
-            backup_taken_ms: header.taken_ms,
-            at_ms: self.recovery.clock.now_ms(),
-            sessions_without_ttl: short_list(sessions.iter().map(|entry| entry.session.id)),
-        };
-        self.record_loss(&bucket, name.cluster, (!is_complete).then_some(&restored))
-            .await?;
+        let sessions_without_ttl = short_list(sessions.iter().map(|entry| entry.session.id));
+        // Before the restore, so that a crash right after it cannot hide the loss.
+        if !is_complete {
+            let recorded = self.recovery.record_loss(LossCause::BackupRestored {
+                from: name.cluster,
+                taken_ms: header.taken_ms,
+                sessions_without_ttl: sessions_without_ttl.clone(),
+            });
+            let unwritable = |error| BucketError::store(chain(&error));
+            recorded.await.map_err(unwritable)?;
+        }
         Box::pin(self.restore_gossip_key(&header)).await;
         let replicated = self.replicate(state, is_complete).await;
         let is_leading = self.raft.status().is_leader() && self.raft.contact().leader.is_some();
@@ -301,7 +306,7 @@ impl Successor<'_> {
         }
         replicated.map_err(|error| BucketError::store(format!("cannot replicate it: {error}")))?;
         if is_complete {
-            info!(target: "agent.backup", url, sessions_without_ttl = restored.sessions_without_ttl,
+            info!(target: "agent.backup", url, sessions_without_ttl,
                 "restored the backup; the old servers had stopped in order, so no write is lost");
         } else {
             warn!(target: "agent.backup", url, "restored the backup; later writes, if any, are lost");
@@ -317,23 +322,6 @@ impl Successor<'_> {
         met.extend(&membership.ignored_clusters);
         met.into_iter()
             .any(|other| !manifest.knows(other) && !restored.succeeds(other))
-    }
-
-    /// Without a new loss, this cluster takes over the record of `old`, because those writes stay lost.
-    async fn record_loss(
-        &self,
-        bucket: &Bucket,
-        old: ClusterId,
-        new: Option<&Restored>,
-    ) -> Result<(), BucketError> {
-        if let Some(new) = new {
-            return bucket.set_restored(self.cluster, new).await;
-        }
-        match bucket.restored(old).await {
-            Ok(Some(earlier)) => bucket.set_restored(self.cluster, &earlier).await,
-            Ok(None) | Err(BucketError::Damaged(_)) => Ok(()),
-            Err(error) => Err(error),
-        }
     }
 
     /// Only with a secret file. With `encrypt`, the operator's setting decides.

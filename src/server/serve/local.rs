@@ -349,6 +349,9 @@ impl Local {
     async fn restore(&self, id: u64, takes_acls: bool) -> Response {
         let deadline = Instant::now() + self.rpc_hold_timeout;
         let response = self.replica().restore(id, takes_acls).await;
+        if matches!(response, Response::Written(Applied::Done)) {
+            self.backups.snapshot_restored.notify_one();
+        }
         self.acls.maintain(true).await;
         let _only_slows_a_start = timeout_at(deadline, self.raft.restore_is_stored()).await;
         response

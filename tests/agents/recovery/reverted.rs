@@ -57,7 +57,9 @@ async fn server_with_the_only_copy_of_a_write_keeps_it_aside_and_reports_the_los
     servers[1].write("after", "3").await;
 
     servers[0].restart();
-    explains(&servers[0], &["writes-lost", "former-"]).await;
+    for server in &servers {
+        explains(server, &["writes-lost", "former-"]).await;
+    }
     ready(&servers[0]).await;
     assert_eq!(servers[0].get("/v1/kv/after?stale&raw").await.1, "3");
     assert_eq!(servers[0].get("/v1/kv/lost?stale").await.0, 404);

@@ -49,7 +49,9 @@ async fn client_agent_saves_and_restores_a_state_of_several_chunks() {
     let words = ["restore", file];
     let (woken, restored) = tokio::join!(servers[0].get(&blocking), snapshot(&client, &words));
     assert_eq!(restored.stdout, "Restored snapshot\n", "{restored:?}");
-    super::backups::explains(&client, &["backup-restored", "the snapshot of 20"]).await;
+    for server in &servers {
+        super::backups::explains(server, &["backup-restored", "restored a snapshot"]).await;
+    }
     assert_eq!(woken, (200, "saved".to_owned()));
     for server in &servers {
         assert_eq!(server.get(&format!("{blocking}&stale")).await.1, "saved");

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_base::types::INDEX_GAP;
+
+use super::backups::explains;
 use super::lost_quorum::{data, has_data, three_with_data};
 use crate::agents::tls::{Pki, flag};
 use crate::support::{Agent, World, eventually, make_leader, quorate, throughout, vote};
@@ -193,8 +196,26 @@ async fn clients_wait_until_an_interrupted_restore_is_repeated() {
 #[ignore = "takes over ten seconds: just long"]
 async fn clients_follow_an_empty_cluster_with_their_services() {
     let mut drill = Drill::new().await;
+    let index_at = async |server: &Agent| -> u64 {
+        let index = server.header("/v1/catalog/nodes", "x-consul-index").await;
+        index.parse().unwrap()
+    };
+    let issued = index_at(&drill.servers[0]).await;
     drill.lose_all().await;
     drill.world.recover(1, "-empty").await;
+    for server in &drill.servers {
+        explains(server, &["writes-lost", "with an empty one"]).await;
+    }
+    assert!(index_at(&drill.servers[0]).await > issued + INDEX_GAP / 2);
+
+    drill.run("operator raft acknowledge-loss", 0).await;
+    for server in &drill.servers {
+        eventually("the warning has ended", || async {
+            let (_, why) = server.try_get("/v1/agent/why").await?;
+            (!why.contains("writes-lost")).then_some(())
+        })
+        .await;
+    }
     drill.ends_with_all_clients().await;
 }
 

@@ -51,6 +51,8 @@ pub struct BackupStatus {
     pub existing_machines: Mutex<Vec<String>>,
     /// Tells that the store had no manifest, and so may have lost its backups too.
     pub manifest_created: Notify,
+    /// Tells that this leader has restored an operator's snapshot.
+    pub snapshot_restored: Notify,
     /// What would block a restore, according to the cloud's last answers to this leader.
     pub forecast: Mutex<Option<Warning>>,
     /// This server's machine, once its cloud has named it.

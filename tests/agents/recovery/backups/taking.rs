@@ -179,8 +179,10 @@ async fn backup_follows_first_writes_a_restore_and_the_last_stop_without_waiting
     site.replace(2, &id).await;
     assert_eq!(first_answer(&new, "k").await, "last");
     new.logged("no write is lost").await;
-    let restored = format!("store/dc1/{}/restored.json", new.cluster_id().await);
-    assert!(!site.world.path(&restored).exists());
+    // The record of the operator's restore has come with the backup, and this restore adds none.
+    explains(&new, &["an operator restored a snapshot"]).await;
+    let (_, why) = new.get("/v1/agent/why").await;
+    assert!(!why.contains("restored the backup of"), "{why}");
 }
 
 #[cfg(feature = "aws")]

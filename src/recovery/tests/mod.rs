@@ -1,5 +1,7 @@
 //! Backups and `raft recover` in one process, with real raft and a folder as the store.
 
+mod losses;
+
 use std::path::Path;
 use std::sync::Arc;
 
