@@ -63,7 +63,6 @@ fn change(dir: &DataDir, edit: impl FnOnce(&mut Losses)) -> Result<Losses, DataD
 }
 
 /// Runs until the agent stops.
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(server: Arc<ServerRecovery>) {
     let mut waiting = server.load_pending().await;
     loop {
@@ -156,7 +155,8 @@ impl ServerRecovery {
         if waiting.given_up().contains(&own) {
             return Ok(());
         }
-        for loss in waiting.clone().iter().cloned() {
+        let due: Vec<Loss> = waiting.iter().cloned().collect();
+        for loss in due {
             self.send_to_leader(loss.clone()).await?;
             let removed = self
                 .dir
