@@ -252,5 +252,8 @@ mod tests {
     #[test]
     fn bytes_of_the_losses_are_pinned() {
         quorate_formats::pin::<Losses>("losses");
+        // A value inside `Named` gets only one sample, but no cause may be renamed.
+        let named = |change: Change| postcard::to_allocvec(&Named(change)).unwrap();
+        quorate_formats::pin_as("losses-change", named);
     }
 }
