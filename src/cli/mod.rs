@@ -43,6 +43,7 @@ mod progress;
 mod reload;
 mod reset;
 mod revoke;
+mod rotate;
 mod rotation;
 mod rtt;
 mod screen;

@@ -1,20 +1,16 @@
-//! `secure-join init`, `show` and `rotate`: the commands that work on the servers' secret file.
-//! They need no agent.
+//! `secure-join init` and `show`, and how commands read and write the servers' secret file. They
+//! need no agent.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self};
 use std::path::{Path, PathBuf};
 
-use quorate_base::host::{create_file, replace_file};
+use quorate_base::host::{Host as _, Real, create_file, replace_file};
 use quorate_pki::ClusterSecret;
 
+use super::rotate::Rotate;
 use super::secrets::{SecretOutput, is_stream};
 use super::{Failure, World};
-
-const AFTER_ROTATE: &str = "Wrote new credentials. Keep a copy of this file, because new backups need it, \
-    and put it wherever the servers read it. `quorate secure-join status` on a server shows when they have finished.";
-const AFTER_THEFT: &str = "The servers will wait for your review of the members. The clients' digests and \
-    tokens will stop working, so their images and boot scripts need replacing.";
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum SecretFile {
@@ -37,18 +33,7 @@ pub(super) enum SecretFile {
         #[command(flatten)]
         place: Place,
     },
-    /// Replace the credentials in the secret file
-    ///
-    /// Put the changed file wherever the servers read it. They do the rest without a restart, and
-    /// `quorate secure-join status` shows how far they have come. Prints the new CA's digest.
-    #[command(after_help = "Example:\n  quorate secure-join rotate cluster.secret")]
-    Rotate {
-        /// Also end the clients' old digests and tokens, and wait for your review of the members
-        #[arg(long)]
-        stolen: bool,
-        #[command(flatten)]
-        place: Place,
-    },
+    Rotate(Rotate),
 }
 
 #[derive(Debug, clap::Args)]
@@ -100,22 +85,13 @@ impl SecretFile {
                 };
                 output.print(text.trim_end(), world)
             }
-            Self::Rotate { stolen, place } => {
-                let mut secret = place.read(world)?;
-                secret.rotate(stolen).map_err(Failure::context("Error"))?;
-                place.write(&secret, true, world)?;
-                world.out.problem(AFTER_ROTATE);
-                if stolen {
-                    world.out.problem(AFTER_THEFT);
-                }
-                Ok(())
-            }
+            Self::Rotate(command) => command.run(Real.now_ms(), world),
         }
     }
 }
 
 impl Place {
-    fn is_stream(&self) -> bool {
+    pub(super) fn is_stream(&self) -> bool {
         is_stream(&self.file)
     }
 
@@ -130,7 +106,7 @@ impl Place {
     }
 
     /// Writes the secret, and prints the digest.
-    fn write(
+    pub(super) fn write(
         &self,
         secret: &ClusterSecret,
         replaces: bool,
@@ -151,13 +127,17 @@ impl Place {
 
 /// Writes the whole file or nothing. A new file has mode 0600; a replaced one keeps mode and owner.
 pub(super) fn save(path: &Path, text: &str, replaces: bool) -> io::Result<()> {
-    use std::os::unix::fs::{MetadataExt as _, fchown};
     if !replaces {
         return create_file(path, text.as_bytes());
     }
-    let (path, old) = (path.canonicalize()?, path.metadata()?);
-    replace_file(&path, text.as_bytes(), |file| {
-        fchown(file, Some(old.uid()), Some(old.gid()))?;
-        file.set_permissions(old.permissions())
+    save_like(&path.canonicalize()?, text.as_bytes(), &path.metadata()?)
+}
+
+/// Creates or replaces a file, which gets the owner and the mode of `model`.
+pub(super) fn save_like(path: &Path, content: &[u8], model: &Metadata) -> io::Result<()> {
+    use std::os::unix::fs::{MetadataExt as _, fchown};
+    replace_file(path, content, |file| {
+        fchown(file, Some(model.uid()), Some(model.gid()))?;
+        file.set_permissions(model.permissions())
     })
 }

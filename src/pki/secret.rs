@@ -41,6 +41,9 @@ const VOUCHING_MAX: usize = 4;
 const CHAIN: &str = "chain: ";
 /// Begins the line of [`Generation::ca`] that holds the checksum. Version 0.4 wrote none.
 const CHECKSUM: &str = "checksum: ";
+/// Begins the line of [`Generation::ca`] that holds the time of the rotation, in milliseconds since
+/// 1970. Version 0.9 wrote none.
+const ROTATED: &str = "rotated: ";
 /// How many bytes of a CA's digest mark the join tokens that were created under it.
 const MARK_BYTES: usize = 8;
 const VERSION: u8 = 1;
@@ -71,8 +74,8 @@ pub struct ClusterSecret {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Generation {
-    /// The certificate of the CA that signs servers, in PEM. The checksum and the lines of its chain
-    /// follow, where version 0.4 skips them; it would refuse a further field.
+    /// The certificate of the CA that signs servers, in PEM. The checksum, the lines of its chain and
+    /// the time of the rotation follow, where earlier versions skip them; they would refuse a further field.
     ca: String,
     ca_key: Secret,
     /// In base64.
@@ -431,6 +434,19 @@ impl ClusterSecret {
         self.reached = None;
         Ok(())
     }
+
+    /// Like [`Self::rotate`], and records the time for [`Self::rotated_ms`].
+    pub fn rotate_at(&mut self, is_stolen: bool, now_ms: u64) -> Result<(), String> {
+        self.rotate(is_stolen)?;
+        self.active.ca = format!("{}{ROTATED}{now_ms}\n", self.active.ca);
+        Ok(())
+    }
+
+    /// When the file was last rotated, by the clock of the machine that did it.
+    pub fn rotated_ms(&self) -> Option<u64> {
+        let mut lines = self.active.ca.lines();
+        lines.find_map(|line| line.strip_prefix(ROTATED)?.parse().ok())
+    }
 }
 
 impl Signer for ClusterSecret {
@@ -515,8 +531,10 @@ mod tests {
     /// The next file, as a server reads it.
     fn rotated(file: &ClusterSecret, is_stolen: bool) -> ClusterSecret {
         let mut file = file.clone();
-        file.rotate(is_stolen).unwrap();
-        ClusterSecret::parse(file.reveal().as_bytes()).unwrap()
+        file.rotate_at(is_stolen, NOW_MS).unwrap();
+        let read = ClusterSecret::parse(file.reveal().as_bytes()).unwrap();
+        assert_eq!(read.rotated_ms(), Some(NOW_MS));
+        read
     }
 
     /// `tests/model/rotation.rs` relies on this.

@@ -232,10 +232,11 @@ impl Settings {
             return;
         };
         let file = history::read_file(path).and_then(|bytes| ClusterSecret::parse(&bytes));
-        let why = file.map_or_else(Some, |file| {
-            history::refusal_of_secret(data_dir, &file).map(|why| why.to_string())
-        });
-        let warning = why.map(|why| history::unusable(next, &why));
+        let warning = match file {
+            Ok(file) => history::refusal_of_secret(data_dir, &file)
+                .map(|why| history::unusable(next, &why.to_string(), why.remedy())),
+            Err(why) => Some(history::unusable(next, &why, None)),
+        };
         self.warnings.set(WarningCode::SecretFileUnusable, warning);
     }
 }

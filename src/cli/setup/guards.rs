@@ -107,6 +107,9 @@ pub(super) fn same_secret(next: &Config, files: &[File]) -> Result<(), String> {
     let Some(why) = both.and_then(|(data_dir, new)| refusal_of_secret(data_dir, &new)) else {
         return Ok(());
     };
+    if let Some(remedy) = why.remedy() {
+        return Err(format!("the given secret file {why}. {remedy}"));
+    }
     Err(format!(
         "the given secret file {why}. If your copy is outdated, use -secret-file={CONFIG_DIR}/{SECRET_FILE}. \
          To move this server to another cluster, first run `quorate setup -remove`, which deletes its data"

@@ -35,6 +35,21 @@ pub enum HistoryError {
     Store(DataDirError),
 }
 
+impl HistoryError {
+    /// How to go on from a file that is too far ahead. `rotate` may have run on another machine, so
+    /// the path of the kept file is unknown.
+    pub const fn remedy(&self) -> Option<&'static str> {
+        match self {
+            Self::SkipsRotation => Some(
+                "If `quorate secure-join rotate FILE` has run twice, it has kept the file in \
+                 between as FILE.previous, and earlier ones as FILE.previous-N. Give the servers \
+                 that file first, and this one once `quorate secure-join status` succeeds.",
+            ),
+            Self::Unrelated | Self::Outdated | Self::Load(_) | Self::Store(_) => None,
+        }
+    }
+}
+
 /// The digests of a secret file's management tokens.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct History {
@@ -120,9 +135,11 @@ pub(crate) fn refusal_at_start(dir: &DataDir, why: &HistoryError) -> String {
     let record = dir
         .path()
         .map_or_default(|path| path.join(format!("{RECORD}.record")));
+    let remedy = why.remedy().unwrap_or(
+        "Put the cluster's current file back; `quorate secure-join rotate` changes its credentials.",
+    );
     format!(
-        "the secret file {why}. Put the cluster's current file back; `quorate secure-join rotate` \
-         changes its credentials. If this is the current file, and the other servers have a \
+        "the secret file {why}. {remedy} If the other servers use this file, and have a \
          leader, {}. Only if the current file is lost, delete {} to accept this one",
         dir.reset_advice(),
         record.display()
@@ -137,8 +154,8 @@ pub fn read_file(path: &Path) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// The warning of a running server, which does not need the file.
-pub fn unusable(config: &Config, why: &str) -> Warning {
+/// The warning of a running server, which does not need the file. A `remedy` replaces the usual advice.
+pub fn unusable(config: &Config, why: &str, remedy: Option<&str>) -> Warning {
     let path = config
         .secret
         .file
@@ -146,8 +163,10 @@ pub fn unusable(config: &Config, why: &str) -> Warning {
         .map_or_default(|path| format!("{} ", path.display()));
     Warning::new(
         format!("a restart would fail: the secret file {path}{why}"),
-        "Put a copy of the cluster's current file there. To keep the file off the disk, use \
-         `secure_join.secret_command`.",
+        remedy.unwrap_or(
+            "Put a copy of the cluster's current file there. To keep the file off the disk, use \
+             `secure_join.secret_command`.",
+        ),
     )
 }
 
@@ -202,7 +221,10 @@ mod tests {
             (second.at(Step::Done), true),
         ] {
             record(&dir, &used).unwrap();
-            assert_eq!(resume(&dir, &file).is_ok(), is_next);
+            let refusal = resume(&dir, &file).err();
+            let refusal = refusal.map(|why| refusal_at_start(&dir, &why));
+            assert_eq!(refusal.is_none(), is_next);
+            assert!(refusal.is_none_or(|text| text.contains("FILE.previous")));
         }
     }
 

@@ -83,6 +83,15 @@ enum SwitchError {
     Tls(TlsError),
 }
 
+impl SwitchError {
+    const fn remedy(&self) -> Option<&'static str> {
+        match self {
+            Self::History(why) => why.remedy(),
+            Self::File(_) | Self::Command(_) | Self::Tls(_) => None,
+        }
+    }
+}
+
 /// Returns the settings with the secret filled in.
 pub async fn load(mut config: Config) -> Result<Config, SecretError> {
     if let Some(path) = &config.secret.file {

@@ -96,7 +96,7 @@ impl Source {
         };
         let warning = taken
             .err()
-            .map(|why| history::unusable(&config, &why.to_string()));
+            .map(|why| history::unusable(&config, &why.to_string(), why.remedy()));
         self.outcome = warning
             .as_ref()
             .map_or(Ok(()), |warning| Err(warning.line.clone()));

@@ -28,7 +28,9 @@ async fn restart(server: &mut Agent) {
 
 /// Rotates the file, and waits until the running servers have finished.
 async fn rotate(cluster: &Secured, file: &str) {
-    let digest = cluster.run(&["secure-join", "rotate", file]).await;
+    let digest = cluster
+        .run(&["secure-join", "rotate", "-again", file])
+        .await;
     status_has(cluster, &[&digest[..19], "no rotation is under way"]).await;
 }
 
@@ -115,6 +117,37 @@ async fn image_and_client_that_was_off_get_in_after_more_rotations_than_the_file
     let _new = enrolled(&cluster, 3, &image).await;
     off.restart();
     off.logged("certificate renewed").await;
+}
+
+#[tokio::test]
+#[ignore = "waits for a warning and three rotations"]
+async fn repeated_rotation_is_harmless_and_the_kept_file_leads_to_one_that_is_too_far_ahead() {
+    let (mut cluster, file) = cluster().await;
+    let copy = cluster.world.path("copy.secret").display().to_string();
+    std::fs::copy(&file, &copy).unwrap();
+    let rotate_copy = async |cluster: &Secured, flags: &[&str]| {
+        let words = [&["secure-join", "rotate"], flags, &[&copy]].concat();
+        cluster.run(&words).await
+    };
+    let hand_out = async |cluster: &Secured, source: &str, digest: &str| {
+        std::fs::copy(source, &file).unwrap();
+        status_has(cluster, &[&digest[..19], "no rotation is under way"]).await;
+    };
+    let first = rotate_copy(&cluster, &[]).await;
+    assert_eq!(rotate_copy(&cluster, &[]).await, first);
+    hand_out(&cluster, &copy, &first).await;
+
+    let second = rotate_copy(&cluster, &["-again"]).await;
+    let third = rotate_copy(&cluster, &["-again"]).await;
+    std::fs::copy(&copy, &file).unwrap();
+    eventually("the advice names the kept file", || async {
+        let status = cluster.try_run(&["status"]).await;
+        status.stdout.contains("FILE.previous").then_some(())
+    })
+    .await;
+    hand_out(&cluster, &format!("{copy}.previous"), &second).await;
+    hand_out(&cluster, &copy, &third).await;
+    restart(&mut cluster.servers[0]).await;
 }
 
 /// Each server has its own copy of the file, and root on each uses the file's management token.

@@ -27,7 +27,7 @@ impl Security {
     pub fn rotate(&self) {
         self.image_digest();
         Clock::default().enter();
-        self.secure_join(&["rotate"]);
+        self.secure_join(&["rotate", "-again"]);
     }
 
     /// The `ca_digest` in the clients' image. As the manual says, a rotation leaves the image alone. The
