@@ -14,12 +14,14 @@ mod manifest;
 pub mod observed;
 mod records;
 pub mod recovery;
+mod seals;
 pub mod stop;
 
 pub use import::History;
 pub use location::{Credentials, Location, Service};
 pub use manifest::{Fork, Manifest, Order, Phase, Purpose, Signature, UNKNOWN_SOURCE};
 pub use records::{Backup, Machine, Name, Position, Server, SuccessorRecord};
+pub use seals::Seals;
 
 #[cfg(test)]
 mod tests;

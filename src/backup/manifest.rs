@@ -9,6 +9,7 @@ use quorate_base::types::{ClusterId, INDEX_GAP};
 use serde::{Deserialize, Serialize};
 
 use super::records::{AsText, AsTexts, Backup, Name, Position, Server, SuccessorRecord};
+use super::seals::{Seals, Verdict};
 use super::stop::{self, Stop};
 
 /// How many earlier clusters the manifest names. A client needs one name from its own lineage, but each
@@ -31,6 +32,8 @@ pub struct Manifest {
     /// the leader or after a challenge, so its other changes cannot make a forged record count.
     #[serde(skip)]
     pub is_signed: bool,
+    #[serde(skip)]
+    pub seals: Seals,
     #[serde(with = "AsText")]
     pub cluster: ClusterId,
     pub phase: Phase,
@@ -224,6 +227,22 @@ impl Manifest {
         earlier.any(|old| old.cluster == cluster && (old.was_challenged || has_moved))
     }
 
+    /// Whether a holder of this server's key vouches for [`Self::has_replaced`]. Only that may stop it.
+    pub fn proves_replaced(&self, cluster: ClusterId, server: &Server) -> bool {
+        let verdicts = [Verdict::replaced(cluster), Verdict::moved(server)];
+        let is_sealed = |verdict| self.seals.valid.contains(verdict);
+        self.has_replaced(cluster, server) && (self.is_signed || verdicts.iter().any(is_sealed))
+    }
+
+    /// The verdicts that have to stop their servers however late those return.
+    pub(crate) fn lasting_verdicts(&self) -> BTreeSet<Verdict> {
+        let challenged = self.predecessors.iter().filter(|old| old.was_challenged);
+        let moved = self.moved_from.iter();
+        let moved = moved.filter(|old| !self.servers.contains(old));
+        let replaced = challenged.map(|old| Verdict::replaced(old.cluster));
+        replaced.chain(moved.map(Verdict::moved)).collect()
+    }
+
     /// All that [`Self::has_replaced`] and [`Self::awaits_survivor`] depend on. The signature covers
     /// this, so its form never changes.
     pub fn verdicts(&self) -> impl Serialize {
@@ -405,6 +424,7 @@ impl Manifest {
         let mut next = Self {
             number: self.number,
             is_signed: self.is_signed,
+            seals: self.seals,
             servers: claim.servers,
             sources: self.sources,
             addresses: self.addresses,

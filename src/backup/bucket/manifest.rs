@@ -1,6 +1,6 @@
 //! Reads and changes the manifest, and the records from which a missing one is rebuilt.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use quorate_base::log::debug;
@@ -8,10 +8,13 @@ use quorate_base::types::ClusterId;
 use serde::{Deserialize, Serialize};
 
 use super::{Bucket, BucketError, Object, RECORD_TIMEOUT};
+use crate::seals::{Seals, Verdict};
 use crate::{History, Manifest, Name, Phase, Server, Signature, SuccessorRecord, UNKNOWN_SOURCE};
 
 const HEAD: &str = "head";
 const PROBE: &str = "probe";
+/// Takes the place of a record's name in a seal, which passes from one record to the next.
+const SEAL: &str = "seal";
 const SERVERS: &str = "servers.json";
 const SOURCES: &str = "sources.json";
 const SUCCESSOR: &str = "successor.json";
@@ -38,6 +41,9 @@ enum Record {
         /// See [`Bucket::signed_bytes`]. Version 0.8 records none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signature: Option<String>,
+        /// See [`Seals`]. Version 0.9 records none, and drops those that it reads.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        seals: BTreeMap<Verdict, String>,
     },
 }
 
@@ -131,6 +137,7 @@ impl Bucket {
             place,
             endpoint,
             signature,
+            seals,
         } = read?.ok_or_else(unlisted)?;
         manifest.number = number;
         if let Some((keys, signature)) = self.keys.as_ref().zip(signature) {
@@ -141,8 +148,35 @@ impl Bucket {
             || endpoint.is_some() && endpoint != self.location.endpoint
         {
             manifest.forget_verdicts();
+        } else {
+            manifest.seals = self.check_seals(seals);
         }
         Ok(Some(manifest))
+    }
+
+    fn check_seals(&self, stored: BTreeMap<Verdict, String>) -> Seals {
+        let is_valid = |(verdict, seal): &(&Verdict, &String)| {
+            let sealed = self.signed_bytes(SEAL, verdict);
+            let keys = self.keys.as_ref();
+            keys.is_some_and(|keys| keys.verify(&sealed, seal))
+        };
+        let valid = stored.iter().filter(is_valid);
+        Seals {
+            valid: valid.map(|(verdict, _)| verdict.clone()).collect(),
+            stored,
+        }
+    }
+
+    /// The seals to store with `next`. Only a writer that vouches for the record makes new ones.
+    fn seal(&self, next: &Manifest) -> BTreeMap<Verdict, String> {
+        let keys = self.keys.as_ref().filter(|_| next.is_signed);
+        let with_seal = |verdict| {
+            let earlier = next.seals.stored.get(&verdict).cloned();
+            let seal = earlier.or_else(|| Some(keys?.sign(&self.signed_bytes(SEAL, &verdict))))?;
+            Some((verdict, seal))
+        };
+        let verdicts = next.lasting_verdicts().into_iter();
+        verdicts.filter_map(with_seal).collect()
     }
 
     /// What a signature covers, so that it counts neither in another store nor under another name.
@@ -238,6 +272,7 @@ impl Bucket {
         let record = Record::First {
             signature: keys.map(|keys| keys.sign(&self.signed_bytes(number, next.verdicts()))),
             endpoint: self.location.endpoint.clone(),
+            seals: self.seal(&next),
             manifest: next,
             place: Some(self.location.place()),
         };

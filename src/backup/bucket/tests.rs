@@ -336,6 +336,90 @@ fn declare_lost(manifest: &mut Manifest) {
     };
 }
 
+/// Stores a manifest in which a successor has replaced the first cluster, and a disk has moved.
+/// Returns a server of that cluster, and the server whose disk it was.
+async fn replace(bucket: &Bucket, is_signed: bool) -> [(ClusterId, Server); 2] {
+    let [old, moved] = [1, 2].map(|id| Server {
+        raft_id: RaftId::new(id),
+        name: format!("s{id}"),
+        machine: None,
+    });
+    let successor = CLUSTER.successor(7 << 64);
+    let mut lost = Manifest::new(CLUSTER);
+    declare_lost(&mut lost);
+    let mut next = lost.succeeded_by(SuccessorRecord {
+        successor,
+        servers: Vec::new(),
+        restores: None,
+        index: 0,
+    });
+    next.moved_from.push(moved.clone());
+    next.is_signed = is_signed;
+    bucket.propose_manifest(None, next).await.unwrap();
+    [(CLUSTER, old), (successor, moved)]
+}
+
+/// Whether the store stops each of these servers, if they have this key.
+async fn stops(bucket: &Bucket, secret: u8, servers: &[(ClusterId, Server); 2]) -> [bool; 2] {
+    let manifest = bucket.clone().signing_with(key(secret)).manifest().await;
+    let manifest = manifest.unwrap().unwrap();
+    let is_stopped = |(cluster, server): &(_, _)| manifest.proves_replaced(*cluster, server);
+    servers.each_ref().map(is_stopped)
+}
+
+#[tokio::test]
+async fn replaced_servers_stop_after_their_successor_has_dropped_their_key() {
+    let bucket = Fake::s3().await.1;
+    let servers = replace(&bucket.clone().signing_with(key(1)), true).await;
+    let later = bucket.clone().signing_with(key(2));
+    for day in [1, 2] {
+        let renew = |manifest: &mut Manifest| (manifest.is_signed, manifest.day) = (true, day);
+        later.change_manifest(CLUSTER, renew).await.unwrap();
+    }
+    assert_eq!(stops(&bucket, 1, &servers).await, [true; 2]);
+    assert_eq!(stops(&bucket, 3, &servers).await, [false; 2]);
+
+    // A seal ends with its verdict, so a writer without the key cannot bring the verdict back.
+    let before = later.manifest().await.unwrap().unwrap();
+    let revoke = |manifest: &mut Manifest| manifest.forget_verdicts();
+    later.change_manifest(CLUSTER, revoke).await.unwrap();
+    let forge = |manifest: &mut Manifest| {
+        manifest.predecessors.clone_from(&before.predecessors);
+        manifest.moved_from.clone_from(&before.moved_from);
+    };
+    bucket.change_manifest(CLUSTER, forge).await.unwrap();
+    assert_eq!(stops(&bucket, 1, &servers).await, [false; 2]);
+}
+
+#[tokio::test]
+async fn verdict_stops_nobody_unless_a_holder_of_the_key_has_vouched_for_it() {
+    for (secret, is_signed) in [(None, true), (Some(3), true), (Some(1), false)] {
+        let bucket = Fake::s3().await.1;
+        let writer = match secret {
+            Some(secret) => bucket.clone().signing_with(key(secret)),
+            None => bucket.clone(),
+        };
+        let servers = replace(&writer, is_signed).await;
+        assert_eq!(stops(&bucket, 1, &servers).await, [false; 2]);
+    }
+}
+
+#[tokio::test]
+async fn form_of_the_seals_is_pinned() {
+    let (fake, bucket) =
+        Fake::open("s3://backups?region=eu-west-1&endpoint=http://store.example").await;
+    replace(&bucket.signing_with(key(1)), true).await;
+    let stored = fake.0.lock().unwrap().0[&format!("dc1/head/{:020}.json", 1)].clone();
+    let stored: serde_json::Value = serde_json::from_slice(&stored).unwrap();
+    let pinned = serde_json::json!({
+        "moved 00000000-0000-0000-0000-000000000002":
+            "f67355cb2c4bcefa7652b10362f0ece7267edc4443b9a7367380020d3b0277a1",
+        "replaced 00000000-0000-0000-0000-000000000001":
+            "2b22ed19d426ba50f7bcb936558bb535fd4d41246d08c84be33db53195bfa540",
+    });
+    assert_eq!(stored["seals"], pinned);
+}
+
 /// The keys after a rotation from `key(1)` to `key(2)`.
 fn rotated() -> Keys {
     Keys::new(Some(&[2; 32]), None, [[1; 32].as_slice()]).unwrap()

@@ -26,8 +26,8 @@ impl Observed {
         let is_listed = is_own && manifest.servers.iter().any(|listed| listed.is(&self.own));
         let is_trusted = manifest.is_signed || member.is_fenced;
         // The manifest forgets old predecessors, so a fence ends only once the manifest lists this server.
-        let is_replaced = is_trusted && manifest.has_replaced(member.cluster, &self.own)
-            || member.is_fenced && !is_listed;
+        let is_replaced = manifest.proves_replaced(member.cluster, &self.own)
+            || member.is_fenced && (!is_listed || manifest.has_replaced(member.cluster, &self.own));
         if member.restores && member.is_fenced != is_replaced {
             return Ok(Stage::Fence(is_replaced));
         }

@@ -86,6 +86,18 @@ fn unsigned_manifest_stops_no_cluster() {
 }
 
 #[test]
+fn sealed_verdict_stops_a_cluster_that_cannot_verify_the_rest_of_the_manifest() {
+    let mut manifest = Manifest {
+        is_signed: false,
+        cluster: OTHER,
+        predecessors: vec![predecessor(OWN, true, None)],
+        ..serving()
+    };
+    manifest.seals.valid = manifest.lasting_verdicts();
+    assert_eq!(decide(&leading(LEADER, manifest)), Stage::Fence(true));
+}
+
+#[test]
 fn leader_of_another_cluster_lists_it_as_a_rival() {
     let manifest = Manifest {
         cluster: OTHER,

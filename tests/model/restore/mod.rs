@@ -16,6 +16,8 @@ mod plans;
 mod records;
 mod recoveries;
 mod rules;
+#[path = "../../../src/backup/seals.rs"]
+mod seals;
 mod shrinking;
 #[path = "../../../src/backup/stop.rs"]
 mod stop;
