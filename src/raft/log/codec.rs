@@ -77,6 +77,12 @@ pub(crate) struct State {
 }
 
 impl State {
+    /// Whether the log's owner has won the last election that it knows of.
+    pub(super) fn is_of_leader(&self) -> bool {
+        let has_won = |vote: Vote| vote.committed && Some(vote.leader_id.voted_for) == self.owner;
+        self.vote.is_some_and(has_won)
+    }
+
     /// Whether raft may make this change. Storing any other would make a bug permanent.
     pub(super) fn allows(&self, action: &Action) -> bool {
         match action {

@@ -4,12 +4,13 @@
 //! One mutex guards the log's contents. It is never held across an await or a disk operation. A
 //! dedicated thread performs the disk writes, and batches them into one fsync. Nothing is
 //! acknowledged before that fsync. Saving a vote waits for the fsync. An append returns early, and
-//! a callback tells openraft when the entries are durable. The commit index is not synced, because
-//! it is stored only to speed up a restart.
+//! a callback tells openraft when the entries are durable. Nothing waits for the record of a
+//! commit; `commits` says when that reaches the disk.
 
 mod backlog;
 mod check;
 mod codec;
+mod commits;
 mod contents;
 mod disk;
 mod error;
@@ -33,10 +34,9 @@ mod writer_tests;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
-use std::time::Duration;
 
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::{LogState, OptionalSend};
@@ -58,10 +58,6 @@ pub use error::LogError;
 /// sent alone. The limit is low enough for a slow peer to respond in time, and high enough that
 /// round trips do not hold back a fast peer.
 pub(super) const READ_BYTES_MAX: usize = 1024 * 1024;
-
-/// How long the record of a commit waits for the next entries, so that the writer's thread is woken
-/// once for both. A server that is killed meanwhile learns of that commit from the leader.
-const COMMIT_DELAY: Duration = Duration::from_millis(10);
 
 /// Receives the log's first failure.
 pub(super) type Failure = watch::Receiver<Option<String>>;
@@ -89,20 +85,9 @@ struct Shared {
     backlog: Backlog,
     /// Whether a task waits to call [`Self::flush`].
     is_flush_due: AtomicBool,
+    /// Whether a task waits to sync the record of a commit.
+    is_sync_due: AtomicBool,
     _open: Open,
-}
-
-impl Shared {
-    /// Hands the records of commits to the disk, unless entries have taken them along.
-    fn flush(&self) {
-        self.is_flush_due.store(false, Ordering::Release);
-        if let (Some(disk), Ok(mut contents)) = (&self.disk, self.contents.lock())
-            && contents.pending_len() > 0
-        {
-            // The next append fails too, and reports it.
-            drop(disk.submit(&mut contents, None));
-        }
-    }
 }
 
 impl Drop for Shared {
@@ -163,6 +148,7 @@ impl LogStore {
             voted: watch::Sender::new(false),
             backlog: Backlog::default(),
             is_flush_due: AtomicBool::new(false),
+            is_sync_due: AtomicBool::new(false),
             _open: sender,
         });
         (Self { shared }, Closed { open, writer: None })
@@ -349,13 +335,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if self.disk().is_none() {
             return self.submit(&mut contents, None);
         }
-        if !self.shared.is_flush_due.swap(true, Ordering::AcqRel) {
-            let shared = Arc::downgrade(&self.shared);
-            tokio::spawn(async move {
-                tokio::time::sleep(COMMIT_DELAY).await;
-                shared.upgrade().inspect(|shared| shared.flush());
-            });
-        }
+        let is_leader = contents.state.is_of_leader();
+        drop(contents);
+        self.shared.store_commit(is_leader);
         Ok(())
     }
 

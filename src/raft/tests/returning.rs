@@ -11,6 +11,26 @@ fn location(dir: &TempDir) -> Location {
     Faulty::healthy().at(dir.path())
 }
 
+/// Copies what the log's files would hold if the node were killed now.
+fn copy_log(from: &TempDir, to: &TempDir) {
+    let log = to.path().join("raft/log");
+    std::fs::create_dir_all(&log).unwrap();
+    for file in from.path().join("raft/log").read_dir().unwrap() {
+        let file = file.unwrap();
+        std::fs::copy(file.path(), log.join(file.file_name())).unwrap();
+    }
+}
+
+/// Makes the first of three nodes their leader, and gives all of them a key.
+async fn begin(nodes: &[Raft]) {
+    let ids = [1, 2, 3].map(id);
+    nodes[0].initialize(voters(&ids)).await.unwrap();
+    put(&leader(nodes).await, "early").await;
+    for node in nodes {
+        shows(node, "early").await;
+    }
+}
+
 /// Starts three nodes, and commits the key `late` on the first two. Then stops the second, and returns
 /// its directory as it was before that write. The leader cannot reach the third.
 async fn revert_second(cluster: &Cluster) -> (Vec<Raft>, TempDir) {
@@ -20,18 +40,8 @@ async fn revert_second(cluster: &Cluster) -> (Vec<Raft>, TempDir) {
         cluster.start_on(id(2), Some(location(&dir))).await,
         cluster.start(id(3)).await,
     ];
-    let ids = [1, 2, 3].map(id);
-    nodes[0].initialize(voters(&ids)).await.unwrap();
-    put(&leader(&nodes).await, "early").await;
-    for node in &nodes {
-        shows(node, "early").await;
-    }
-    let log = copy.path().join("raft/log");
-    std::fs::create_dir_all(&log).unwrap();
-    for file in dir.path().join("raft/log").read_dir().unwrap() {
-        let file = file.unwrap();
-        std::fs::copy(file.path(), log.join(file.file_name())).unwrap();
-    }
+    begin(&nodes).await;
+    copy_log(&dir, &copy);
     cluster.net.cut(id(1), id(3));
     put(&nodes[0], "late").await;
     cluster.stop(nodes[1].clone()).await;
@@ -89,6 +99,68 @@ async fn only_node_with_a_write_refuses_a_later_snapshot_that_lacks_it() {
     cluster.net.heal();
     within(nodes[0].contradicted()).await;
     assert!(get(&nodes[0], "late").is_some());
+}
+
+struct Failover {
+    /// The old leader's directory.
+    killed: TempDir,
+    /// What the running nodes need.
+    _running: (Vec<Raft>, TempDir),
+}
+
+/// Kills the leader right after it has taken the write `late`, and lets the others go on without
+/// that write. It was acknowledged only if the second node is `reverted`.
+async fn kill_leader(cluster: &Cluster, reverted: bool) -> Failover {
+    let [first, second, killed, snapshot] = [(); 4].map(|()| tempfile::tempdir().unwrap());
+    let mut nodes = vec![
+        cluster.start_on(id(1), Some(location(&first))).await,
+        cluster.start_on(id(2), Some(location(&second))).await,
+        cluster.start(id(3)).await,
+    ];
+    begin(&nodes).await;
+    copy_log(&second, &snapshot);
+    cluster.net.cut(id(1), id(3));
+    if reverted {
+        put(&nodes[0], "late").await;
+    } else {
+        cluster.net.cut(id(1), id(2));
+        timeout(Duration::from_millis(50), put(&nodes[0], "late"))
+            .await
+            .unwrap_err();
+    }
+    copy_log(&first, &killed);
+    cluster.stop(nodes.remove(0)).await;
+    cluster.stop(nodes.remove(0)).await;
+    cluster.net.heal();
+    nodes.push(cluster.start_on(id(2), Some(location(&snapshot))).await);
+    put_through_any(&nodes, "after").await;
+
+    Failover {
+        killed,
+        _running: (nodes, snapshot),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_that_was_killed_right_after_a_write_notices_its_loss() {
+    let cluster = Cluster::in_memory();
+    let failover = kill_leader(&cluster, true).await;
+    let returned = cluster
+        .start_on(id(1), Some(location(&failover.killed)))
+        .await;
+    within(returned.contradicted()).await;
+    assert!(get(&returned, "late").is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_that_was_killed_before_a_commit_follows_its_successor() {
+    let cluster = Cluster::in_memory();
+    let failover = kill_leader(&cluster, false).await;
+    let returned = cluster
+        .start_on(id(1), Some(location(&failover.killed)))
+        .await;
+    shows(&returned, "after").await;
+    assert_eq!(get(&returned, "late"), None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -45,8 +45,6 @@ async fn server_with_the_only_copy_of_a_write_keeps_it_aside_and_reports_the_los
     ready(&servers[2]).await;
     servers[1].kill().await;
     servers[0].write("lost", "1").await;
-    // The record that the first write is committed reaches the disk with the second.
-    servers[0].write("lost-too", "2").await;
     servers[0].kill().await;
     servers[2].kill().await;
     world.wipe(3);
