@@ -21,7 +21,7 @@ pub struct Facts {
     pub store_error: Option<String>,
     /// Describes a backup that other servers have found, and this one has not.
     pub backup_elsewhere: Option<String>,
-    /// The folder in which this blank server has kept data of a cluster that it knows of.
+    /// The folder in which this server has kept data of another cluster that it knows of.
     pub set_aside: Option<String>,
     /// The machines of the manifest's cluster that the cloud still has.
     pub existing_machines: Vec<String>,

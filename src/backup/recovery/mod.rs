@@ -54,7 +54,7 @@ pub enum Plan {
     Rejoin(BTreeSet<RaftId>),
     /// An interrupted recovery has held survivors that a quorum now needs.
     Release,
-    /// This blank server restarts with the data that it has set aside in this folder.
+    /// This server restarts with the data that it has set aside in this folder.
     TakeBack(String),
     /// The restore that has begun uses this backup instead.
     ChangeBackup(Name),
@@ -204,6 +204,7 @@ pub fn plan(facts: &Facts, choice: Choice) -> Result<Plan, Obstacle> {
         &facts.member,
         set_aside.filter(|_| choice.source == Source::Own),
     ) {
+        (Some(member), Some(folder)) if !member.has_data => Ok(Plan::TakeBack(folder)),
         (Some(member), _) => planner.as_member(member),
         (None, Some(folder)) => Ok(Plan::TakeBack(folder)),
         (None, None) if facts.running.is_empty() => {

@@ -283,6 +283,16 @@ fn data_that_was_set_aside_comes_back_only_on_request() {
 }
 
 #[test]
+fn keep_takes_the_data_back_on_a_server_whose_new_cluster_is_empty() {
+    let mut facts = with_servers(Vec::new());
+    facts.set_aside = Some("reset-1".to_owned());
+    let takes_back = Ok(Plan::TakeBack("reset-1".to_owned()));
+    assert_ne!(plan(&facts, from(Source::Own)), takes_back);
+    facts.member.as_mut().unwrap().has_data = false;
+    assert_eq!(plan(&facts, from(Source::Own)), takes_back);
+}
+
+#[test]
 fn copied_store_needs_its_purpose() {
     let mut facts = with_backup(blank(), 5);
     facts.manifest.as_mut().unwrap().is_copy = true;

@@ -32,7 +32,7 @@ mod trial;
 
 pub use disk::failed;
 pub use error::DataDirError;
-pub use reset::Reset;
+pub use reset::{Reset, reset_number};
 
 use std::fs::File;
 use std::net::SocketAddr;

@@ -9,9 +9,12 @@ use std::path::{Path, PathBuf};
 
 use super::disk::{self, failed};
 use super::{DataDir, DataDirError, NODE_ID, RAFT, RAFT_ID};
+use crate::host::Location;
 
 /// The folder that exists from the request of a reset until its end.
 const PENDING: &str = "reset-pending";
+/// The file in a reset's folder that tells a server not to remember the cluster of that data.
+const FORGET: &str = "forget-cluster";
 /// What an agent keeps besides its records. All else stays, because operators also put
 /// certificates, logs and backups into a data directory.
 const STATE: [&str; 9] = [
@@ -88,6 +91,23 @@ impl DataDir {
         Ok(self.backend.path_of(PENDING))
     }
 
+    /// Makes the requested reset also end the memory of the cluster. This needs no lock.
+    pub fn forget_at_reset(&self) -> Result<(), DataDirError> {
+        self.put_file(PENDING, FORGET, &[], true)
+    }
+
+    /// What the agent had before its last reset, unless that was deleted or is to be forgotten.
+    pub fn before_reset(&self) -> Result<Option<Self>, DataDirError> {
+        let Some(dir) = self.location() else {
+            return Ok(None);
+        };
+        let Some(kept) = last_number(dir)?.map(|number| dir.join(folder(number))) else {
+            return Ok(None);
+        };
+        let is_forgotten = disk::read(&kept.join(FORGET))?.is_some();
+        Ok((!is_forgotten).then(|| Self::unlocked(kept)))
+    }
+
     /// Carries out a requested reset, and returns the folder that has the former data, if there was
     /// any. The caller holds the lock, and has not read the directory yet.
     pub fn finish_reset(&self) -> Result<Option<PathBuf>, DataDirError> {
@@ -95,24 +115,20 @@ impl DataDir {
             return Ok(None);
         };
         let pending = dir.join(PENDING);
-        let entries = dir.list().map_err(failed("read directory", dir.path()))?;
-        let names: Vec<&str> = entries
-            .iter()
-            .filter_map(|entry| entry.path().file_name()?.to_str())
-            .collect();
-        for name in &names {
-            if STATE.contains(name) || Path::new(name).extension() == Some("record".as_ref()) {
-                disk::move_into(dir, name, &pending)?;
+        for name in names(dir)? {
+            if STATE.contains(&&*name) || Path::new(&name).extension() == Some("record".as_ref()) {
+                disk::move_into(dir, &name, &pending)?;
             }
         }
-        if !disk::has_entries(&pending)? {
+        let (moved, last) = (names(&pending)?, last_number(dir)?);
+        if moved.iter().all(|name| name == FORGET) {
+            // The agent has not started since the last reset, whose folder therefore has the memory.
+            if let Some(last) = last.filter(|_| !moved.is_empty()) {
+                disk::move_into(&pending, FORGET, &dir.join(folder(last)))?;
+            }
             return disk::remove_dir(dir, PENDING).map(|()| None);
         }
-        let numbers = names
-            .iter()
-            .filter_map(|name| name.strip_prefix("reset-")?.parse::<u32>().ok());
-        let number = numbers.max().unwrap_or(0).saturating_add(1);
-        let kept = dir.join(format!("reset-{number}"));
+        let kept = dir.join(folder(last.unwrap_or(0).saturating_add(1)));
         pending
             .rename(&kept)
             .map_err(failed("rename", pending.path()))?;
@@ -121,12 +137,33 @@ impl DataDir {
     }
 }
 
+fn folder(number: u32) -> String {
+    format!("reset-{number}")
+}
+
+/// The number in the name of a reset's folder. A later reset has a higher one.
+pub fn reset_number(name: &str) -> Option<u32> {
+    name.strip_prefix("reset-")?.parse().ok()
+}
+
+fn last_number(dir: &Location) -> Result<Option<u32>, DataDirError> {
+    Ok(names(dir)?
+        .iter()
+        .filter_map(|name| reset_number(name))
+        .max())
+}
+
+fn names(dir: &Location) -> Result<Vec<String>, DataDirError> {
+    let entries = dir.list().map_err(failed("read directory", dir.path()))?;
+    let name = |entry: &Location| Some(entry.path().file_name()?.to_str()?.to_owned());
+    Ok(entries.iter().filter_map(name).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
 
     use super::*;
-    use crate::host::Location;
 
     #[test]
     fn interrupted_reset_is_finished_and_overwrites_no_earlier_one() {

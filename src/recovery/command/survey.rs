@@ -99,10 +99,14 @@ impl ServerRecovery {
             survey.facts.running = running.map(|server| server.name.to_string()).collect();
             survey.facts.strangers = self.successions.heard_from_clients().await;
             survey.facts.strangers.extend(enrolling(&self.cluster));
-            let heard = self.successions.follower().await.heard;
-            let found = self.dir.work(move |dir| former::find(dir, &heard));
-            survey.facts.set_aside = found.await;
         }
+        let mut lost = self.successions.follower().await.heard;
+        if let Some(member) = &survey.facts.member {
+            // The servers may have formed an empty cluster after a reset.
+            lost = &survey.facts.strangers | &member.others;
+            lost.retain(|old| !predecessors.contains(*old));
+        }
+        survey.facts.set_aside = self.dir.work(move |dir| former::find(dir, &lost)).await;
         survey.facts.strangers.retain(|old| !is_released(old));
         survey
     }

@@ -14,7 +14,9 @@ pub(super) fn report(
     planned: Result<&Plan, &Obstacle>,
     reset: Reset<'_>,
 ) -> RecoveryReport {
-    let set_aside = survey.facts.set_aside.as_ref();
+    let member = survey.facts.member.as_ref();
+    let has_data = member.is_some_and(|member| member.has_data);
+    let set_aside = survey.facts.set_aside.as_ref().filter(|_| !has_data);
     let hint = set_aside.map_or_default(|folder| {
         format!(". This server has kept data in {folder}, which -keep takes back")
     });
@@ -76,6 +78,15 @@ fn describe(plan: &Plan, survey: &Survey) -> Vec<String> {
     };
     let mut lines = vec![case];
     lines.extend(data(survey));
+    if let Some(folder) = facts
+        .set_aside
+        .as_ref()
+        .filter(|_| !matches!(plan, Plan::TakeBack(_)))
+    {
+        lines.push(format!(
+            "This server has kept earlier data in {folder}, which this plan does not use."
+        ));
+    }
     lines.extend([condition.to_owned(), format!("  {action}")]);
     lines
 }

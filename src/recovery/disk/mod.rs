@@ -22,7 +22,6 @@ pub(crate) const SUCCESSION: &str = "succession";
 /// Name of the record of the last recovery that has given this server's cluster a new id.
 pub(crate) const CONTINUATION: &str = "continuation";
 
-/// Takes back data that was set aside, if the operator has asked for that.
 /// Deletes a `peers.json` that was created before the server's first start, so that it is not
 /// mistaken for raft data. Call this at startup before loading the raft id. Does blocking I/O.
 ///
@@ -32,7 +31,6 @@ pub fn before_ids(dir: &DataDir) -> Result<(), RecoverError> {
     let Some(path) = dir.path() else {
         return Ok(());
     };
-    former::take_back(dir, path)?;
     peers_json::remove_before_first_start(path)
 }
 
