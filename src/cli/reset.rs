@@ -21,6 +21,7 @@ const USUAL_DIRS: [&str; 3] = ["/opt/consul", "/consul/data", "/var/lib/quorate"
 /// The agent's ids, its credentials from an enrolment, its registrations and a server's copy of the
 /// cluster's data move to a folder reset-N in the data directory. The settings stay. A server then
 /// copies the data from the others, so reset one at a time, and only while they have a leader.
+/// It remembers its cluster, and helps to form no new one unless you add -forget.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate reset -data-dir=/opt/consul")]
 pub(super) struct Reset {
@@ -31,34 +32,50 @@ pub(super) struct Reset {
     /// Leave the reset to the agent's next start; for an agent that runs, as inside its container
     #[arg(long)]
     at_next_start: bool,
+
+    /// Let a server help to form a new, empty cluster; it can join one that runs without this
+    #[arg(long)]
+    forget: bool,
 }
 
 impl Reset {
     pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
         let path = self
             .data_dir
+            .clone()
             .map_or_else(|| the_used_one(&usual_dirs(world)), Ok)?;
         become_agents_user(&path)?;
         let location = Location::real(&path);
         if self.at_next_start {
-            let pending = DataDir::unlocked(location).request_reset();
+            let pending = self.request(&DataDir::unlocked(location));
             world.out.line(format!(
                 "The agent is reset at its next start, so restart it now. To cancel that, remove \
-                 the empty folder {}.",
+                 the folder {}.",
                 pending.map_err(failure)?.display()
             ));
             return Ok(());
         }
         let dir = DataDir::open(location).map_err(failure)?;
-        dir.request_reset().map_err(failure)?;
+        self.request(&dir).map_err(failure)?;
         world.out.line(match dir.finish_reset().map_err(failure)? {
             Some(kept) => format!(
                 "The agent starts as a new one. Its former data is in {}.",
                 kept.display()
             ),
+            None if self.forget => {
+                "The agent starts as a new one, and remembers no cluster.".to_owned()
+            }
             None => format!("{} holds no data. Nothing changed.", path.display()),
         });
         Ok(())
+    }
+
+    fn request(&self, dir: &DataDir) -> Result<PathBuf, DataDirError> {
+        let pending = dir.request_reset()?;
+        if self.forget {
+            dir.forget_at_reset()?;
+        }
+        Ok(pending)
     }
 }
 

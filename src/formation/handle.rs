@@ -120,6 +120,9 @@ impl Formation {
         FormationStatus {
             sources,
             bootstrap: self.bootstrap().map(BootstrapDriver::readiness),
+            remembers_cluster: self
+                .bootstrap()
+                .is_some_and(BootstrapDriver::remembers_cluster),
             disk_error: self.bootstrap().and_then(BootstrapDriver::disk_error),
             not_admitted: self.server().and_then(|server| server.admission.warning()),
         }

@@ -12,6 +12,8 @@ pub struct FormationStatus {
     pub sources: Vec<SourceStatus>,
     /// What the bootstrap waits for; `None` on a client.
     pub bootstrap: Option<Readiness>,
+    /// Whether this server forms no cluster because it remembers the one from before its reset.
+    pub remembers_cluster: bool,
     /// Why the bootstrap's record cannot be written.
     pub disk_error: Option<String>,
     /// Names the servers that this one keeps out, or says that it is kept out itself.

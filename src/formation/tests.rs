@@ -2,8 +2,11 @@
 
 use std::path::Path;
 
+use quorate_autojoin::why::Readiness;
 use quorate_base::acl::ApiCaller;
-use quorate_base::types::Reason;
+use quorate_base::datadir::DataDir;
+use quorate_base::host::Location;
+use quorate_base::types::{ClusterId, NodeId, Reason};
 
 use crate::testing::{TestAgent, soon};
 
@@ -62,4 +65,44 @@ async fn manual_join_does_not_merge_two_clusters() {
     let error = joined.unwrap_err().to_string();
     assert!(error.contains("cluster"), "{error}");
     assert_eq!(one.cluster.gossip.members().len(), 1);
+}
+
+/// Forms a cluster of one server that has met another agent, and resets that server.
+async fn reset_server(name: &str, folder: &Path) -> ClusterId {
+    let server = lone_server(name, folder).await;
+    let old = server.formed().await;
+    server.stop().await;
+    let dir = DataDir::unlocked(Location::real(folder.join(name)));
+    let peer = (NodeId::new(2), ([127, 0, 0, 1], 0).into());
+    dir.store_peers(&[peer]).unwrap();
+    dir.request_reset().unwrap();
+    dir.finish_reset().unwrap();
+    old
+}
+
+#[tokio::test]
+async fn server_that_was_reset_forms_no_cluster_but_accepts_another_that_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    let old = reset_server("s1", folder.path()).await;
+    let server = lone_server("s1", folder.path()).await;
+    let bootstrap = server.formation.bootstrap().unwrap();
+    let mut readiness = bootstrap.watch();
+    soon(readiness.wait_for(|now| now.reason == Reason::Joining))
+        .await
+        .unwrap();
+    assert_eq!(bootstrap.clusters().await, [old]);
+    assert!(server.formation.status().remembers_cluster);
+
+    let other = lone_server("s2", folder.path()).await;
+    let new = other.formed().await;
+    let address = other.addr().to_string();
+    server
+        .formation
+        .join(&address, ApiCaller::default())
+        .await
+        .unwrap();
+    let is_joining =
+        |now: &Readiness| now.reason == Reason::Joining && now.line.contains(&new.to_string());
+    soon(readiness.wait_for(is_joining)).await.unwrap();
+    assert_eq!(bootstrap.clusters().await, [new]);
 }

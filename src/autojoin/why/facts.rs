@@ -111,6 +111,8 @@ pub struct Facts {
     pub listed_clients: Vec<String>,
     /// Set if a cluster has no live server: the clients that still belong to it.
     pub clients_of_lost_cluster: Option<Vec<String>>,
+    /// Whether this server forms no cluster because it remembers the one from before its reset.
+    pub remembers_cluster: bool,
     /// Whether no live server is in a cluster.
     pub servers_are_blank: bool,
     /// The URL at which this server looks for a backup to restore.

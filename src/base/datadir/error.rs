@@ -141,6 +141,9 @@ fn advice(path: &Path) -> String {
             "remove it, and after the start check with `quorate keyring -list` that no removed \
              gossip key is back"
         }
+        Some("former-cluster.record") => {
+            "remove it; if this server has no cluster yet, it may then help to form an empty one"
+        }
         Some("generation.record") => {
             "check that the clock is right and remove it, and the agent recreates it"
         }

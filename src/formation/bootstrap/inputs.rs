@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quorate_autojoin::bootstrap::{self, Server};
 use quorate_base::datadir::DataDirError;
 use quorate_base::host::Host;
+use quorate_base::types::ClusterId;
 use quorate_cluster::membership::cluster_id::Membership;
 use quorate_cluster::membership::evidence::Evidence;
 use quorate_cluster::peers::Peers;
@@ -29,6 +30,8 @@ pub struct BootstrapSettings {
     pub(crate) safety: bootstrap::Safety,
     /// With `-dev`: the time from which join addresses that do not answer are no longer awaited.
     pub(crate) open_at: Option<Instant>,
+    /// The cluster that this server has served under an earlier raft id, as before a reset.
+    pub(crate) former_cluster: Option<ClusterId>,
 }
 
 impl BootstrapSettings {

@@ -14,7 +14,7 @@ use quorate_raft::offline;
 use serde::{Deserialize, Serialize};
 
 use super::lost_writes::LostWrites;
-use super::rejoin_age;
+use super::{former_cluster, rejoin_age};
 use crate::bootstrap::{EMPTY_LOG_MARKER, RECORD as LEDGER};
 
 /// Records that a server has given its data up for a successor, and starts without it (ADR 62). The methods
@@ -72,6 +72,7 @@ impl Starting {
             self.keep_or_renew(dir, id, &ledger)?
         } else {
             dir.check_no_raft_data()?;
+            former_cluster::recall(dir)?;
             renew(dir, &ledger)?
         };
         let owner = Owner::Node(self.node_id);
@@ -157,6 +158,9 @@ fn renew(dir: &DataDir, ledger: &Ledger) -> Result<RaftId, DataDirError> {
             None
         };
         let heard = cluster.and_then(|cluster| Ledger::default().with_heard(cluster));
+        if ledger.cluster().is_some() {
+            former_cluster::store(dir, cluster)?;
+        }
         dir.remove(CLUSTER)?;
         dir.remove(EMPTY_LOG_MARKER)?;
         dir.store(LEDGER, &heard.unwrap_or_default())?;

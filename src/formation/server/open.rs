@@ -10,7 +10,7 @@ use quorate_autojoin::bootstrap::{Predecessors, Safety};
 use quorate_base::acl::DefaultPolicy;
 use quorate_base::datadir::{DataDirError, Reset};
 use quorate_base::host::{Location, work_on};
-use quorate_base::types::{RaftId, ServerRole};
+use quorate_base::types::{ClusterId, RaftId, ServerRole};
 use quorate_cluster::membership::cluster_id::Membership;
 use quorate_cluster::startup::Startup;
 use quorate_cluster::{ServerParts, StartError};
@@ -20,7 +20,7 @@ use quorate_gossip::Gossip;
 use quorate_raft::{Raft, RaftConfig, RaftError};
 use quorate_server::protocol::transport::RpcTransport;
 
-use super::rejoin_age;
+use super::{former_cluster, rejoin_age};
 use crate::address::prefix_of;
 use crate::bootstrap::{BootstrapSettings, LedgerStore};
 use crate::expectation::expectation;
@@ -146,7 +146,8 @@ impl OpenServer {
             expect: waits_for_peers.then_some(1).or(config.bootstrap_expect),
             bootstrap: config.founds_alone() && !waits_for_peers,
         };
-        let bootstrap_settings = bootstrap_settings(config, startup, &role);
+        let former = startup.dir.work(former_cluster::load).await?;
+        let bootstrap_settings = bootstrap_settings(config, startup, &role, former);
         Ok(Self {
             raft,
             bootstrap_settings,
@@ -225,7 +226,12 @@ async fn wipe(storage: Option<&Location>) -> Result<(), ServerError> {
     wiped.await.map_err(ServerError::Wipe)
 }
 
-fn bootstrap_settings(config: &Config, startup: &Startup, role: &ServerRole) -> BootstrapSettings {
+fn bootstrap_settings(
+    config: &Config,
+    startup: &Startup,
+    role: &ServerRole,
+    former_cluster: Option<ClusterId>,
+) -> BootstrapSettings {
     /// Long enough for containers that were started together.
     const DEV_JOIN_WAIT: Duration = Duration::from_secs(15);
 
@@ -239,6 +245,7 @@ fn bootstrap_settings(config: &Config, startup: &Startup, role: &ServerRole) -> 
             rpc_addr: role.rpc_addr,
         },
         expectation: expectation(role),
+        former_cluster,
         safety: match config.bootstrap_safety {
             BootstrapSafety::Strict => Safety::Strict,
             BootstrapSafety::Majority => Safety::Majority,

@@ -64,6 +64,7 @@ impl ReadinessLoop {
             }
             let mut facts = gatherer.facts(&self, &now);
             facts.enrolment = enrolment;
+            facts.remembers_cluster = now.formation.remembers_cluster;
             facts.awaited = arrival
                 .as_mut()
                 .and_then(|arrival| arrival.awaited(&self.cluster.gossip.servers()));

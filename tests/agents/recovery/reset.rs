@@ -4,7 +4,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use crate::support::{SOON, World, eventually, follow_reset, quorate, ready, vote};
+use super::backups::explains;
+use crate::support::{Agent, SOON, World, eventually, follow_reset, quorate, ready, vote};
 
 fn entries(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).unwrap();
@@ -39,6 +40,87 @@ async fn server_that_does_not_start_returns_by_the_printed_command() {
         ready(&servers[2]).await;
     }
     servers[2].holds("before").await;
+}
+
+/// Resets all servers while none of them runs, and starts them together.
+async fn reset_all(world: &World, servers: &mut [Agent], more: &[&str]) {
+    for (n, server) in (1..).zip(&mut *servers) {
+        server.kill().await;
+        let dir = format!("-data-dir={}", world.path(&format!("data-{n}")).display());
+        let done = quorate(&[&["reset", &dir], more].concat(), None).await;
+        assert_eq!(done.code, Some(0), "{done:?}");
+    }
+    servers.iter_mut().for_each(Agent::restart);
+}
+
+/// Three servers that have the key `before`, and have stored each other's addresses.
+async fn three_with_a_key(world: &World) -> Vec<Agent> {
+    let servers = world.servers(3, &[SOON]);
+    servers[0].write("before", "1").await;
+    for (n, server) in (1..).zip(&servers) {
+        server.holds("before").await;
+        super::lost_quorum::on_disk(world, n, "before").await;
+        let peers = world.path(&format!("data-{n}/peers.record"));
+        eventually("the peers are stored", || async {
+            peers.exists().then_some(())
+        })
+        .await;
+    }
+    servers
+}
+
+#[tokio::test]
+async fn servers_that_were_all_reset_wait_and_take_their_data_back() {
+    let world = World::new();
+    let mut servers = three_with_a_key(&world).await;
+    let id = servers[0].cluster_id().await;
+    reset_all(&world, &mut servers, &[]).await;
+    for server in &servers {
+        explains(server, &["raft recover", "-forget"]).await;
+    }
+    let refused = world.run_recover(1, "").await;
+    assert!(refused.stderr.contains("reset-1"), "{refused:?}");
+    // The third server is added as a new one, once these two have a quorum.
+    for n in [1, 2] {
+        assert!(world.recover(n, "-keep").await.contains("reset-1"));
+    }
+    for server in &servers {
+        server.holds("before").await;
+        assert_eq!(server.cluster_id().await, id);
+    }
+}
+
+#[tokio::test]
+async fn servers_that_were_all_reset_start_over_with_one_more_command() {
+    for forgets in [true, false] {
+        let world = World::new();
+        let mut servers = three_with_a_key(&world).await;
+        reset_all(&world, &mut servers, &[]).await;
+        explains(&servers[0], &["-forget"]).await;
+        if forgets {
+            reset_all(&world, &mut servers, &["-forget"]).await;
+        } else {
+            let plan = world.recover(1, "-empty").await;
+            assert!(plan.contains("which this plan does not use"), "{plan}");
+        }
+        servers[0].write("after", "1").await;
+        assert_eq!(servers[0].read("before").await.0, 404);
+    }
+}
+
+#[tokio::test]
+async fn server_moves_to_a_cluster_that_runs_by_a_reset_alone() {
+    let world = World::new();
+    drop(three_with_a_key(&world).await);
+    let other = world.agent(4, &["-server", "-bootstrap", SOON]);
+    other.write("of", "other").await;
+    let dir = format!("-data-dir={}", world.path("data-1").display());
+    eventually("the server has ended, and is reset", || async {
+        (quorate(&["reset", &dir], None).await.code == Some(0)).then_some(())
+    })
+    .await;
+    let moved = world.agent(1, &["-server", &world.list([4])[0]]);
+    moved.holds("of").await;
 }
 
 #[tokio::test]

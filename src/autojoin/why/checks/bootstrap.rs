@@ -144,6 +144,9 @@ fn not_added(mut state: Readiness, facts: &Facts) -> Problem {
         return problem;
     }
     let Some(clients) = &facts.clients_of_lost_cluster else {
+        if facts.remembers_cluster {
+            return after_reset(state, facts);
+        }
         return Problem::new(state);
     };
     if !clients.is_empty() {
@@ -161,4 +164,16 @@ fn not_added(mut state: Readiness, facts: &Facts) -> Problem {
         Some(url) => format!("Wait: this server is still looking for a backup at {url}."),
     };
     Problem::caused_by(state, WarningCode::ClusterGone, remedy)
+}
+
+/// The server has met no agent of its former cluster, so it cannot tell whether that still runs.
+fn after_reset(state: Readiness, facts: &Facts) -> Problem {
+    let command = facts.reset_command.as_deref().unwrap_or("`quorate reset`");
+    let remedy = format!(
+        "Start the other servers of that cluster, or correct `retry_join`. If all of them were reset, \
+         run `quorate operator raft recover` on this server, which finds the data that it has kept. \
+         To form a new, empty cluster instead, stop each server that was reset, run {command} there \
+         with `-forget` added, and start it."
+    );
+    Problem::with_remedy(state, remedy)
 }

@@ -183,3 +183,16 @@ fn reset_names_this_data_directory_only_if_it_is_the_one_to_reset() {
         assert_eq!(advice.contains("-data-dir=/data"), is_named, "{advice}");
     }
 }
+
+#[test]
+fn server_that_remembers_its_cluster_names_the_way_back_and_the_way_to_start_over() {
+    let facts = Facts {
+        remembers_cluster: true,
+        ..founding(Reason::Joining, true)
+    };
+    let advice = first(&facts).advice();
+    assert!(
+        advice.contains("raft recover") && advice.contains("-forget"),
+        "{advice}"
+    );
+}

@@ -37,6 +37,20 @@ impl BootstrapDriver {
         view.clusters().into_keys().collect()
     }
 
+    /// Whether this server forms no cluster because it remembers the one from before its reset.
+    pub fn remembers_cluster(&self) -> bool {
+        let ledger = self.published.ledger.borrow().clone();
+        self.remembered(&ledger).is_some()
+    }
+
+    /// The cluster from before a reset. It counts like one whose client has called, until it is
+    /// replaced, or until this server has met the servers of any cluster and so may join them.
+    fn remembered(&self, ledger: &Ledger) -> Option<ClusterId> {
+        let former = self.settings.former_cluster?;
+        let has_met_none = ledger.standing() == BootstrapState::Blank;
+        (has_met_none && !self.deps.membership.disregards(former)).then_some(former)
+    }
+
     /// The error of a recent write of the bootstrap record, unless a later one succeeded. A write
     /// that hangs counts too.
     pub fn disk_error(&self) -> Option<String> {
@@ -78,7 +92,8 @@ impl BootstrapDriver {
         // The order of these two reads matters. `heard_of()` includes clusters whose agents are not
         // in `members()` yet. Gossip may move a cluster from `heard_of()` to `members()` at any
         // time. If `members()` were read first, both reads could miss that cluster.
-        let called = self.deps.gossip.heard_of();
+        let mut called = self.deps.gossip.heard_of();
+        called.extend(self.remembered(&ledger));
         let members = self.deps.gossip.members();
         let bound = ledger.bound();
         let gate = self.gate();
