@@ -134,34 +134,51 @@ impl Successions {
             return Ok(());
         };
         let pool = self.cluster.router.pool().without_cluster();
-        let Ok(offer) = call::predecessors().send(&pool, *addr, TIMEOUT).await else {
-            let addresses = servers.iter().map(|(_, _, addr)| *addr);
-            self.enrol_at_successor(addresses.collect()).await;
-            return Ok(());
-        };
-        let homes = servers.iter().map(|(id, addr, _)| (*id, *addr));
-        self.take(&offer, homes.collect()).await
+        let ask = || call::predecessors().send(&pool, *addr, TIMEOUT);
+        let homes = servers.iter().map(|(id, addr, _)| (*id, *addr)).collect();
+        if let Ok(offer) = ask().await {
+            return self.take(&offer, homes).await;
+        }
+        let addresses = servers.iter().map(|(_, _, addr)| *addr);
+        if self.enrol_at_successor(addresses.collect()).await
+            && let Ok(offer) = ask().await
+        {
+            // The client has just looked for its leader twice, so it need not wait again.
+            let decision = self.decide(&offer).await;
+            return self.carry_out(decision, &offer, homes).await;
+        }
+        Ok(())
     }
 
-    /// Lets an enrolled client get a certificate that the successor accepts. The next round then
-    /// gets the offer.
-    async fn enrol_at_successor(&self, servers: Vec<SocketAddr>) {
+    /// Lets an enrolled client get a certificate that the successor accepts. Returns whether it has
+    /// found its own cluster without a leader twice, [`ELECTION`] apart.
+    async fn enrol_at_successor(&self, servers: Vec<SocketAddr>) -> bool {
         let (Some(joiner), Some(own)) = (&self.joiner, self.cluster.membership.cluster()) else {
-            return;
+            return false;
         };
         let before = self.led().await;
         sleep(ELECTION).await;
         let has_leader = before.contains(&own) || self.led().await.contains(&own);
         Box::pin(joiner.follow(servers, has_leader)).await;
+        !has_leader
     }
 
     /// Acts on an offer. `homes` are servers of the cluster that made it.
-    async fn take(&self, offer: &Offer, mut homes: Vec<PeerAddress>) -> Result<(), DataDirError> {
+    async fn take(&self, offer: &Offer, homes: Vec<PeerAddress>) -> Result<(), DataDirError> {
         let mut decision = self.decide(offer).await;
         if matches!(decision, ReplacementDecision::Follow(_)) {
             sleep(ELECTION).await;
             decision = self.decide(offer).await;
         }
+        self.carry_out(decision, offer, homes).await
+    }
+
+    async fn carry_out(
+        &self,
+        decision: ReplacementDecision,
+        offer: &Offer,
+        mut homes: Vec<PeerAddress>,
+    ) -> Result<(), DataDirError> {
         let next = match decision {
             ReplacementDecision::Record(more) => return self.record(more).await,
             ReplacementDecision::Follow(next) => next,
