@@ -22,6 +22,7 @@ pub mod enrolment;
 pub mod filter;
 pub mod fleet;
 pub mod keys;
+mod last_results;
 pub mod limits;
 pub mod login;
 mod lookups;
@@ -46,6 +47,7 @@ pub use access::{
 };
 pub use budget::{Reservation, allocate};
 pub use decoding::check_result_size;
+pub use last_results::LastResults;
 pub use lookups::RecentLookups;
 pub use node::{Consistency, Node, NodeError};
 pub use queue::{FairQueue, Turn};

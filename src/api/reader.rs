@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use quorate_base::acl::Authorizer;
+use quorate_services::Services;
 use quorate_state::PreparedAnswer;
 
 use super::cache::Cache;
@@ -82,6 +83,16 @@ impl Reader {
         self.node.wan()
     }
 
+    /// The agent's own services and checks.
+    pub fn services(&self) -> &Services {
+        self.node.services()
+    }
+
+    /// The agent's memory, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        self.node.workers().memory()
+    }
+
     /// The reader of the same caller for another datacenter.
     pub fn in_datacenter(&self, name: &str) -> Self {
         self.for_caller(self.caller.clone().in_datacenter(name))
@@ -152,18 +163,29 @@ impl Reader {
         query: Typed<T>,
         options: Options,
     ) -> impl Future<Output = Result<ReadResult<T>, NodeError>> {
+        self.read_as(self.caller(), query, options)
+    }
+
+    /// Performs a read for a result of [`Self::caller`]. The read may outlast this reader.
+    pub(super) fn read_as<T>(
+        &self,
+        caller: ApiCaller,
+        query: Typed<T>,
+        options: Options,
+    ) -> impl Future<Output = Result<ReadResult<T>, NodeError>> + Unpin + use<T> {
         let upstream = Upstream {
             node: Arc::clone(&self.node),
             slots: self.slots.clone(),
             lookups: self.lookups.clone(),
-            caller: self.caller(),
+            caller,
             selection: query.selection,
             consistency: options.consistency,
         };
         let (pick, has_token) = (query.pick, upstream.caller.has_secret());
         // One box for each kind of read, so that a waiting one holds only what it needs.
-        let reading: BoxFuture<'_, Result<_, NodeError>> = if options.is_cached {
-            async move { self.cache.read(&upstream, options).await }.boxed()
+        let reading: BoxFuture<'static, Result<_, NodeError>> = if options.is_cached {
+            let cache = Arc::clone(&self.cache);
+            async move { cache.read(&upstream, options).await }.boxed()
         } else if let Some(index) = options.min_index {
             let (wait, max_stale) = (options.wait, options.max_stale);
             async move { Ok((upstream.next(index, wait, max_stale).await?, None)) }.boxed()
@@ -174,6 +196,7 @@ impl Reader {
             is_filtered: has_token && reading.data.is_filtered(),
             reading,
             cache_age,
+            is_last: false,
             pick,
         })
     }
@@ -186,10 +209,22 @@ pub struct ReadResult<T> {
     pub cache_age: Option<Duration>,
     /// Whether ACLs hid something. A caller without a token is never told.
     pub is_filtered: bool,
+    /// Whether no server has answered, so that this comes from [`super::LastResults`].
+    pub is_last: bool,
     pick: Pick<T>,
 }
 
 impl<T: 'static> ReadResult<T> {
+    pub(super) const fn last(reading: Reading, pick: Pick<T>) -> Self {
+        Self {
+            reading,
+            cache_age: None,
+            is_filtered: false,
+            is_last: true,
+            pick,
+        }
+    }
+
     /// The result.
     ///
     /// # Errors

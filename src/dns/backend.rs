@@ -3,10 +3,11 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use quorate_api::Reader;
 use quorate_api::warnings::Warnings;
+use quorate_api::{LastResults, Reader};
 use quorate_base::types::{Health, Locality};
 use quorate_state::Instance;
+use tokio_util::sync::CancellationToken;
 
 /// What the DNS server needs from the agent.
 #[derive(Clone)]
@@ -15,12 +16,16 @@ pub struct Backend {
     /// If set, `reader` serves only what `is_near` and `dns_config.trusted_cidrs`, and this one the rest.
     pub remote_reader: Option<Reader>,
     pub is_near: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
-    /// The agent's node name, for prepared queries that sort by distance from it.
+    /// The agent's node name, which marks its own instances. Prepared queries sort by distance from it.
     pub node: String,
     /// The wall clock, in milliseconds since the Unix epoch.
     pub now_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
     pub preference: Option<ZonePreference>,
     pub warnings: Warnings,
+    /// What answers while no server does.
+    pub last_results: LastResults,
+    /// Cancelled when the agent stops.
+    pub stopping: CancellationToken,
 }
 
 /// Makes answers prefer the instances in the agent's own zone.

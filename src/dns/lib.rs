@@ -2,7 +2,8 @@
 //!
 //! `target` parses the queried name, `records` builds the records, and `encode` fits the response
 //! to the client's size limit. These three modules do no I/O. `responder` and `lookup` connect them
-//! to the catalog. `udp`, `tcp` and `recursors` own the sockets.
+//! to the catalog. `udp`, `tcp` and `recursors` own the sockets, and `handover` keeps them open while
+//! the agent restarts.
 //!
 //! Names, records and response codes match Consul's, so that resolvers, load balancers and scripts
 //! work unchanged.
@@ -12,19 +13,23 @@
 mod backend;
 mod datagrams;
 mod encode;
+mod handover;
 mod lookup;
+mod own_checks;
 mod ports;
 mod records;
 mod recursors;
 pub mod request;
 pub mod responder;
 mod reverse;
+mod stop;
 mod target;
 pub mod tcp;
 mod udp;
 pub mod zone;
 
 pub use backend::{Backend, ZonePreference};
+pub use handover::Handover;
 pub use ports::{DnsError, Ports};
 pub use responder::answer;
 

@@ -15,13 +15,14 @@ use quorate_base::types::duration;
 use quorate_state::{Instance, PreparedAnswer, PreparedRead};
 use rand::seq::SliceRandom as _;
 
+use super::own_checks::OwnChecks;
 use super::records::{self, Question, Records};
 use super::responder::Responder;
 use super::target::{self, Target};
 use super::zone::Zone;
 
 /// The service name under which the cluster's servers are registered in the catalog.
-const SERVERS: &str = "consul";
+pub(super) const SERVERS: &str = "consul";
 /// Maximum number of host names that are resolved for one response. Each may need a query to a
 /// recursor, and one response must take only a small part of those that may be in flight.
 const HOSTS_MAX: usize = 64;
@@ -51,11 +52,9 @@ impl Responder {
     /// Answers an SOA or NS query. Succeeds even if no server of the cluster is reachable.
     async fn authority(&self, question: &Question<'_>) -> Records {
         let lookup = query::instances(SERVERS.to_owned()).without_outputs();
-        let answer = self.find(lookup).await.ok();
-        let servers: Vec<_> = answer
-            .iter()
-            .flat_map(|found| self.served(found, None))
-            .collect();
+        let answer = self.find(&self.backend.reader, lookup, |_| true).await.ok();
+        let listed = answer.iter().flat_map(ReadResult::value).flatten();
+        let servers: Vec<_> = self.served(listed.collect(), None).collect();
         let mut records = records::name_servers(&servers, question);
         if question.kind == RecordType::SOA {
             records.authorities = std::mem::take(&mut records.answers);
@@ -125,7 +124,7 @@ impl Responder {
             Target::Nothing => Err(ResponseCode::NXDomain),
             Target::Address(address) => Ok(records::of_address(*address, question)),
             Target::Node(node) => match self
-                .find_in(reader, query::node_services(node.clone()))
+                .find(reader, query::node_services(node.clone()), |_| true)
                 .await?
                 .value()
             {
@@ -140,18 +139,40 @@ impl Responder {
                     tags: tag.iter().cloned().collect(),
                     ..Criteria::default()
                 });
-                let answer = self.find_in(reader, lookup).await?;
-                let served = self.served(&answer, port);
-                let ttl = records::ttl(&self.settings.service_ttl, name);
-                let Some(preference) = &self.backend.preference else {
-                    return self.of_instances(served, ttl, question);
-                };
-                let mut instances = served.collect();
-                preference.narrow(&mut instances);
-                self.of_instances(instances, ttl, question)
+                self.of_service(reader, name, lookup, question).await
             }
             Target::Query(name) => Box::pin(self.of_query(reader, name, question)).await,
         }
+    }
+
+    /// The records of the instances that `lookup` finds for the service `name`.
+    async fn of_service(
+        &self,
+        reader: &Reader,
+        name: &str,
+        lookup: Typed<Vec<Instance>>,
+        question: &Question<'_>,
+    ) -> Result<Records, ResponseCode> {
+        let (own, port) = (self.own_checks(reader), question.port);
+        let resolves = |answer: &ReadResult<_>| {
+            own.with_instances(answer, |all| self.served(all, port).next().is_some())
+        };
+        let answer = self.find(reader, lookup, resolves).await?;
+        let ttl = records::ttl(&self.settings.service_ttl, name);
+        own.with_instances(&answer, |all| {
+            let served = self.served(all, port);
+            let Some(preference) = &self.backend.preference else {
+                return self.of_instances(served, ttl, question);
+            };
+            let mut instances = served.collect();
+            preference.narrow(&mut instances);
+            self.of_instances(instances, ttl, question)
+        })
+    }
+
+    fn own_checks<'a>(&'a self, reader: &'a Reader) -> OwnChecks<'a> {
+        let node = &self.backend.node;
+        OwnChecks { reader, node }
     }
 
     /// The records of a prepared query. After a failover they name the datacenter that answered.
@@ -169,7 +190,12 @@ impl Responder {
             agent: agent.unwrap_or_default(),
         };
         let lookup = query::prepared(read).without_outputs();
-        let answer = self.find_in(reader, lookup).await?;
+        let own = self.own_checks(reader);
+        let resolves = |answer: &ReadResult<PreparedAnswer>| {
+            matches!(answer.value(), Ok(PreparedAnswer(Ok(found)))
+                if found.instances.iter().any(|(instance, _)| own.is_no_worse(instance)))
+        };
+        let answer = self.find(reader, lookup, resolves).await?;
         let Ok(PreparedAnswer(Ok(found))) = answer.value() else {
             return Err(ResponseCode::ServFail);
         };
@@ -182,7 +208,10 @@ impl Responder {
             .map_err(|_limited| ResponseCode::ServFail)?;
         let elsewhere = elsewhere.and_then(|it| Some((it.datacenter?, it.instances)));
         let Some((datacenter, mut instances)) = elsewhere else {
-            let instances = found.ordered(|all| all.shuffle(&mut rand::rng()));
+            let mut instances = found.ordered(|all| all.shuffle(&mut rand::rng()));
+            if answer.is_last {
+                instances.retain(|instance| own.is_no_worse(instance));
+            }
             return self.of_instances(instances, ttl, question);
         };
         instances.shuffle(&mut rand::rng());
@@ -214,10 +243,9 @@ impl Responder {
     /// Draws them one by one in random order, because a response often has room for only three.
     fn served<'a>(
         &self,
-        answer: &'a ReadResult<Vec<Instance>>,
+        mut left: Vec<&'a Instance>,
         port: Option<&'a str>,
     ) -> impl Iterator<Item = &'a Instance> {
-        let mut left: Vec<&Instance> = answer.value().into_iter().flatten().collect();
         let only_passing = self.settings.only_passing;
         let is_served = move |instance: &Instance, health| {
             records::is_served(health, only_passing)
@@ -245,16 +273,13 @@ impl Responder {
         }
     }
 
-    /// Queries the catalog of the own datacenter.
-    pub(super) async fn find<T>(&self, query: Typed<T>) -> Result<ReadResult<T>, ResponseCode> {
-        self.find_in(&self.backend.reader, query).await
-    }
-
-    /// Queries a catalog. Retries on the leader if the result is older than `max_stale`.
-    async fn find_in<T>(
+    /// Queries a catalog. Retries on the leader if the result is older than `max_stale`. While no
+    /// server answers, returns the last result if that `resolves` the name.
+    pub(super) async fn find<T: 'static>(
         &self,
         reader: &Reader,
         query: Typed<T>,
+        resolves: impl Fn(&ReadResult<T>) -> bool,
     ) -> Result<ReadResult<T>, ResponseCode> {
         let max_stale = self.settings.allow_stale.then_some(self.settings.max_stale);
         let max_age = Some(self.settings.cache_max_age)
@@ -265,7 +290,13 @@ impl Responder {
             is_cached: self.settings.use_cache,
             ..Options::default()
         };
-        reader.read(query, options).await.map_err(|error| {
+        let result = if self.settings.allow_stale {
+            let (last, stopping) = (&self.backend.last_results, &self.backend.stopping);
+            last.read(reader, query, options, stopping, resolves).await
+        } else {
+            reader.read(query, options).await
+        };
+        result.map_err(|error| {
             debug!(%error, "dns catalog lookup failed");
             // A read finds nothing only if its datacenter is unknown.
             if error.kind() == ErrorKind::NotFound {

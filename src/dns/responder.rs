@@ -188,7 +188,8 @@ impl Responder {
 
     /// The name of the node or else of the service that has an address.
     async fn name_of(&self, address: IpAddr) -> Result<Option<Name>, ResponseCode> {
-        let found = self.find(query::owners(address)).await?;
+        let (reader, lookup) = (&self.backend.reader, query::owners(address));
+        let found = self.find(reader, lookup, |_| true).await?;
         let (Ok(owners), Some(zone)) = (found.value(), self.zones.first()) else {
             return Ok(None);
         };

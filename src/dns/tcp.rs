@@ -12,8 +12,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use super::responder::Responder;
+use super::stop::finish;
 use super::{QUERY_BYTES_MAX, Transport};
 
 /// Maximum number of open TCP connections, which take a few KiB each. A further connection ends the
@@ -26,14 +28,20 @@ const IO_TIMEOUT: Duration = Duration::from_secs(10);
 /// out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Accepts and serves connections. Never returns.
-pub(crate) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responder>>) {
+/// Accepts and serves connections until `stopping` is cancelled.
+pub(crate) async fn serve(
+    listener: Arc<TcpListener>,
+    responder: Arc<ArcSwap<Responder>>,
+    stopping: CancellationToken,
+) {
     let (count, limit) = connection_limit(CONNECTIONS_MAX, 4);
     let mut open = OldestFirst::new(count);
     let mut connections = JoinSet::new();
     let (mut refused, mut over_limit) = (Refused::default(), Refused::default());
     loop {
         let accepted = tokio::select! {
+            biased;
+            () = stopping.cancelled() => break,
             Some(ended) = connections.join_next() => {
                 propagate_panic(ended);
                 continue;
@@ -67,6 +75,8 @@ pub(crate) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
         // Lets the oldest close its descriptor before the next one is taken.
         tokio::task::yield_now().await;
     }
+    finish(&mut connections).await;
+    connections.shutdown().await;
 }
 
 /// Answers one query after the other until the client closes the connection.

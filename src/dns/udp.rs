@@ -13,9 +13,11 @@ use quorate_base::host::{OldestFirst, Refused, lock, propagate_panic};
 use quorate_base::log::{debug, warn};
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 
 use super::datagrams::{Datagrams, ReplyPath};
 use super::responder::Responder;
+use super::stop::finish;
 use super::{QUERY_BYTES_MAX, Transport, request};
 
 /// Maximum number of queries that may wait on a cluster server or an upstream DNS server. A further
@@ -28,12 +30,12 @@ const READERS_MAX: usize = 4;
 const RECEIVE_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Returns the tasks that answer queries on a socket: one for each thread, up to
-/// [`READERS_MAX`]. They never end.
+/// [`READERS_MAX`]. They end after `stopping`.
 pub(super) fn readers(
-    socket: Datagrams,
+    socket: Arc<Datagrams>,
     responder: &Arc<ArcSwap<Responder>>,
+    stopping: &CancellationToken,
 ) -> impl Iterator<Item = impl Future<Output = ()> + use<>> {
-    let socket = Arc::new(socket);
     let slots = Arc::new(Mutex::new(OldestFirst::new(WAITING_MAX)));
     let threads = Handle::current().metrics().num_workers().min(READERS_MAX);
     (0..threads).map(move |_| {
@@ -41,6 +43,7 @@ pub(super) fn readers(
             Arc::clone(&socket),
             Arc::clone(&slots),
             Arc::clone(responder),
+            stopping.child_token(),
         )
     })
 }
@@ -51,12 +54,16 @@ async fn read(
     socket: Arc<Datagrams>,
     slots: Arc<Mutex<OldestFirst>>,
     responder: Arc<ArcSwap<Responder>>,
+    stopping: CancellationToken,
 ) {
+    let mut stopped = std::pin::pin!(stopping.cancelled());
     let mut waiting = JoinSet::new();
     let mut failed = Refused::default();
     let mut buffer = vec![0; QUERY_BYTES_MAX];
     loop {
         let received = tokio::select! {
+            biased;
+            () = &mut stopped => break,
             Some(ended) = waiting.join_next() => {
                 propagate_panic(ended);
                 continue;
@@ -100,6 +107,15 @@ async fn read(
             send(&socket, &reply_path, answer).await;
         });
     }
+    finish_or_fail(waiting, &slots).await;
+}
+
+/// Queries that do not finish in time get SERVFAIL, so that their resolvers need not wait for a timeout.
+async fn finish_or_fail(mut waiting: JoinSet<()>, slots: &Mutex<OldestFirst>) {
+    finish(&mut waiting).await;
+    while lock(slots).end_oldest(|()| true) {}
+    finish(&mut waiting).await;
+    waiting.shutdown().await;
 }
 
 /// SERVFAIL with the question, without which a resolver would ignore it and wait.

@@ -247,6 +247,20 @@ impl Services {
         })
     }
 
+    /// Like [`Self::deciding_checks`], but `None` if there is no such service. A check that has not
+    /// run since a restart has no result of its own yet, and keeps its entry in `earlier`.
+    pub fn present_checks(&self, service: &str, earlier: &[CheckEntry]) -> Option<Vec<CheckEntry>> {
+        self.read(|table| {
+            table.services.get(service)?;
+            let entries = table.deciding_checks(service).map(|row| {
+                let earlier = earlier.iter().find(|entry| entry.check.id == row.check.id);
+                let kept = earlier.filter(|_| row.is_restored);
+                kept.map_or_else(|| table.entry(row), CheckEntry::clone)
+            });
+            Some(entries.collect())
+        })
+    }
+
     /// The services with this name, sorted by id.
     pub fn services_named(&self, name: &str) -> Vec<Arc<Service>> {
         self.read(|table| {

@@ -21,7 +21,7 @@ use quorate_cluster::{Cluster, End};
 use quorate_config::Config;
 use quorate_directory::Directory;
 use quorate_discovery::Io;
-use quorate_dns::Backend;
+use quorate_dns::{Backend, Handover};
 use quorate_formation::server::rejoin_age;
 use quorate_health::status::Why;
 use quorate_http::{Api, Node as _};
@@ -47,6 +47,7 @@ pub struct Agent {
     node: AgentNode,
     api: Api,
     dns_backend: Backend,
+    dns_handover: Handover,
     http_addr: Option<SocketAddr>,
     dns_addr: Option<SocketAddr>,
     endings: Endings,
@@ -141,6 +142,9 @@ impl Agent {
     ///
     /// A write that is still waiting for the disk keeps the data directory locked until it ends.
     pub async fn stop(self) {
+        // Unless a restart follows, the ports close before the last backup, so that resolvers turn
+        // to another agent at once.
+        drop(self.dns_handover);
         self.why.leave();
         if self.comes_back {
             self.departure.step_down(Outlook::Stops).await;

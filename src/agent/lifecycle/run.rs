@@ -13,6 +13,7 @@ use quorate_base::types::ExponentialBackoff;
 use quorate_cluster::End;
 use quorate_config::{Config, Mode, Unchecked};
 use quorate_directory::Directory;
+use quorate_dns::Handover;
 use quorate_formation::address::{self, Cards};
 use quorate_formation::join::Sources;
 use quorate_formation::join::lookup::Lookup;
@@ -35,6 +36,15 @@ const OPTIONAL_INTERFACE_WAIT: Duration = Duration::from_secs(10);
 /// The pauses between the attempts of a restart; about a minute in all.
 const RESTART_PAUSES_MS: [u64; 9] = [50, 200, 500, 1_000, 2_000, 4_000, 8_000, 15_000, 30_000];
 
+/// What the process does after an agent has stopped.
+#[derive(Debug)]
+enum Next {
+    /// Exits with this code.
+    Exit(u8),
+    /// Starts another agent, which takes over the DNS sockets and their queries.
+    Restart(Handover),
+}
+
 /// Runs an agent until it exits, and reports its state to systemd if `NOTIFY_SOCKET` is set.
 ///
 /// # Errors
@@ -47,22 +57,26 @@ pub async fn run(
     let mut signals = Signals::new()?;
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
-    let Some(mut agent) = start(&config, &directory, &mut signals).await? else {
+    let Some(mut agent) = start(&config, &directory, Handover::default(), &mut signals).await?
+    else {
         return Ok(1);
     };
     loop {
         let running =
             quorate_base::telemetry::wording("Quorate agent running!", "Consul agent running!");
         info!(target: "agent", "{running}");
-        if let Some(code) = supervise(agent, &mut config, &reload, &manager, &mut signals).await {
-            info!(target: "agent", code, "exit code");
-            return Ok(code);
-        }
+        let handover = match supervise(agent, &mut config, &reload, &manager, &mut signals).await {
+            Next::Restart(handover) => handover,
+            Next::Exit(code) => {
+                info!(target: "agent", code, "exit code");
+                return Ok(code);
+            }
+        };
         tokio::select! {
             picked = Box::pin(pick_address(&mut config, &directory, &Real)) => picked?,
             () = signals.any() => return Ok(1),
         }
-        match restart(&config, &directory, &mut signals).await? {
+        match restart(&config, &directory, handover, &mut signals).await? {
             Some(next) => agent = next,
             None => return Ok(1),
         }
@@ -210,10 +224,12 @@ async fn await_duplicate_check(config: &Config) {
 async fn start(
     config: &Config,
     directory: &Directory,
+    handover: Handover,
     signals: &mut Signals,
 ) -> Result<Option<Agent>, AgentError> {
+    let (directory, own) = (directory.clone(), config.clone());
     tokio::select! {
-        agent = super::start::boxed(Arc::new(Real), directory.clone(), config.clone()) => agent.map(Some),
+        agent = super::start::taking_over(Arc::new(Real), directory, own, handover) => agent.map(Some),
         () = signals.any(), if !config.secret.command.0.is_empty() => {
             info!(target: "agent", "caught a signal during the start, exiting");
             Ok(None)
@@ -226,10 +242,11 @@ async fn start(
 async fn restart(
     config: &Config,
     directory: &Directory,
+    handover: Handover,
     signals: &mut Signals,
 ) -> Result<Option<Agent>, AgentError> {
     for pause in RESTART_PAUSES_MS.map(Duration::from_millis) {
-        match start(config, directory, signals).await {
+        match start(config, directory, handover.clone(), signals).await {
             Err(error) if is_in_use(&error) => {
                 warn!(target: "agent", "data directory or a port is still in use, will retry");
             }
@@ -240,7 +257,7 @@ async fn restart(
             return Ok(None);
         }
     }
-    start(config, directory, signals).await
+    start(config, directory, handover, signals).await
 }
 
 /// Whether the data directory or the raft log is locked, or a port is taken.
@@ -249,10 +266,9 @@ fn is_in_use(error: &AgentError) -> bool {
         || is_caused_by(error, &[ErrorKind::WouldBlock, ErrorKind::AddrInUse])
 }
 
-/// Handles signals and reload requests while the agent runs, then returns the process exit code.
+/// Handles signals and reload requests while the agent runs.
 ///
-/// Returns `None` if the agent must be restarted. In that case, `config` holds the most recently
-/// loaded settings.
+/// If the agent must be restarted, `config` holds the most recently loaded settings afterwards.
 #[expect(
     clippy::cognitive_complexity,
     reason = "one branch for each way to end"
@@ -263,7 +279,7 @@ async fn supervise(
     reload: &Arc<Reloader>,
     manager: &Manager,
     signals: &mut Signals,
-) -> Option<u8> {
+) -> Next {
     let leaves_on_term = config.leave_on_terminate;
     let leaves_on_interrupt = !config.skip_leave_on_interrupt;
     let settings = agent.settings();
@@ -321,7 +337,7 @@ async fn supervise(
             stop(agent, "alarm", leaves, signals).await
         }
     };
-    Some(code)
+    Next::Exit(code)
 }
 
 /// An agent that starts before the network advertises loopback or another address than in its last
@@ -443,25 +459,24 @@ impl Signals {
     }
 }
 
-/// Shuts down an agent that has left the cluster, failed, or asked for a restart. Returns the
-/// process exit code, or `None` to restart.
-async fn finish(agent: Agent, end: End) -> Option<u8> {
-    let code = match end {
+/// Shuts down an agent that has left the cluster, failed, or asked for a restart.
+async fn finish(agent: Agent, end: End) -> Next {
+    let next = match end {
         End::Left => {
             info!(target: "agent", "left the cluster");
-            Some(0)
+            Next::Exit(0)
         }
         End::Failed(why) => {
             error!(target: "agent", error = %why, "agent failed");
-            Some(1)
+            Next::Exit(1)
         }
         _restart => {
             info!(target: "agent", "restarting");
-            None
+            Next::Restart(agent.dns_handover.clone())
         }
     };
     agent.stop().await;
-    code
+    next
 }
 
 /// Stops the agent after a signal and returns the exit code. As in Consul, the code is 0 if the
@@ -505,6 +520,7 @@ mod tests {
     use std::sync::{Mutex, mpsc};
 
     use futures_util::FutureExt;
+    use hickory_proto::rr::RecordType;
     use quorate_config::testing::dev_config;
 
     #[test]
@@ -528,6 +544,7 @@ mod tests {
     }
 
     use super::*;
+    use crate::tests::dns::question;
 
     /// Longer than anything here takes on a busy machine.
     const TIMEOUT: Duration = Duration::from_secs(30);
@@ -557,11 +574,36 @@ mod tests {
         agent.settings().reload(&reload).unwrap();
         agent.cluster.tasks.end_agent(End::Restart);
         let (manager, mut signals) = (Manager::of_process(), Signals::new().unwrap());
-        let code = supervise(agent, &mut config, &reload, &manager, &mut signals).await;
-        assert_eq!(code, None);
+        let next = supervise(agent, &mut config, &reload, &manager, &mut signals).await;
+        assert!(matches!(next, Next::Restart(_)));
         assert_eq!(config.node_meta["rack"], "b");
         assert!(config.dns.use_cache);
         assert_eq!(config.encrypt, settings("b", NEW).encrypt);
+    }
+
+    #[tokio::test]
+    async fn dns_query_during_a_restart_is_answered_by_the_next_agent() {
+        let config = dev_config(&["--http-port=-1", "--dns-port=auto"]);
+        let agent = Agent::start(config.clone()).await.unwrap();
+        let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        socket.connect(agent.dns_addr().unwrap()).await.unwrap();
+        let Next::Restart(handover) = finish(agent, End::Restart).await else {
+            panic!("the process would exit");
+        };
+        let query = question("0a000004.addr.dc1.consul.", RecordType::A);
+        socket.send(&query).await.unwrap();
+
+        let directory = Directory::new(quorate_discovery::Io::real());
+        let mut signals = Signals::new().unwrap();
+        let next = restart(&config, &directory, handover, &mut signals).await;
+        let next = next.unwrap().unwrap();
+        let mut answer = [0; 512];
+        let length = socket.recv(&mut answer).await.unwrap();
+        assert!(answer[..length].ends_with(&[10, 0, 0, 4]));
+
+        let addr = next.dns_addr().unwrap();
+        next.stop().await;
+        tokio::net::UdpSocket::bind(addr).await.unwrap();
     }
 
     #[tokio::test]

@@ -19,7 +19,7 @@ use quorate_config::{Config, Mode};
 use quorate_credentials::enrolled::inherit;
 use quorate_credentials::{Credentials, Loaded, Loading, secret};
 use quorate_directory::Directory;
-use quorate_dns::Ports;
+use quorate_dns::{Handover, Ports};
 use quorate_enrol::{Rules, StoredCredentials, unused_enrolment};
 use quorate_formation::join::Sources;
 use quorate_formation::server::ConnectedServer;
@@ -52,8 +52,18 @@ pub fn boxed(
     directory: Directory,
     config: Config,
 ) -> BoxFuture<'static, Result<Agent, AgentError>> {
+    taking_over(host, directory, config, Handover::default())
+}
+
+/// Starts an agent with what the DNS server of the process's previous agent has left.
+pub(super) fn taking_over(
+    host: Arc<dyn Host>,
+    directory: Directory,
+    config: Config,
+    dns_handover: Handover,
+) -> BoxFuture<'static, Result<Agent, AgentError>> {
     Box::pin(async {
-        let opened = Box::pin(open(host, directory, config)).await?;
+        let opened = Box::pin(open(host, directory, config, dns_handover)).await?;
         Ok(run(opened))
     })
 }
@@ -81,6 +91,7 @@ struct Opened {
 struct Listeners {
     api: Vec<ApiListener>,
     dns: Ports,
+    dns_handover: Handover,
     /// `None` on a client.
     server_port: Option<Listener>,
 }
@@ -94,6 +105,7 @@ async fn open(
     unbound_host: Arc<dyn Host>,
     directory: Directory,
     config: Config,
+    dns_handover: Handover,
 ) -> Result<Opened, AgentError> {
     let sources = Sources::parse(&config)?;
     // A reload compares the settings as they are written, without the content of the secret file.
@@ -102,7 +114,7 @@ async fn open(
     let (tls, https) = secret::load_tls(&config, unbound_host.now_ms())?;
     let rules = Rules::new(&config).map_err(AgentError::Enrolment)?;
     let mut api = http::open(&config, &https).await?;
-    let dns = dns::open(&config).await?;
+    let dns = dns::open(&config, &dns_handover).await?;
     check_addresses(&*unbound_host, &config)?;
 
     let dir = open_dir(&*unbound_host, &config).await?;
@@ -174,6 +186,7 @@ async fn open(
         listeners: Listeners {
             api,
             dns,
+            dns_handover,
             server_port,
         },
         gossip,
@@ -353,15 +366,18 @@ fn run(opened: Opened) -> Agent {
         warnings.clone(),
     );
     tasks.spawn("watches", watching);
-    let has_issued_token = config.secret.is_set() || credentials.joiner.is_some();
+    let reading = dns::Reading {
+        reader,
+        last_results: listeners.dns_handover.last_results.clone(),
+        has_issued_token: config.secret.is_set() || credentials.joiner.is_some(),
+    };
     let dns_backend = dns::backend(
         &config,
         &cluster,
         &startup.host,
         &machine,
         &warnings,
-        &reader,
-        has_issued_token,
+        reading,
     );
     let dns_addr = dns::serve(listeners.dns, dns_backend.clone(), settings.watch(), tasks);
     if let Some(listener) = listeners.server_port {
@@ -379,6 +395,7 @@ fn run(opened: Opened) -> Agent {
         node,
         api,
         dns_backend,
+        dns_handover: listeners.dns_handover,
         http_addr,
         dns_addr,
         endings: opened.endings,

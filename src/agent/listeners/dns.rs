@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 
-use quorate_api::Reader;
 use quorate_api::warnings::Warnings;
+use quorate_api::{LastResults, Reader};
 use quorate_base::acl::{ApiCaller, TokenSetting};
 use quorate_base::host::Host;
 use quorate_base::log::info;
@@ -14,18 +14,18 @@ use quorate_cluster::Cluster;
 use quorate_cluster::machine::OwnMachine;
 use quorate_cluster::tasks::{Tasks, runtime};
 use quorate_config::Config;
-use quorate_dns::{Backend, DnsError, Ports, ZonePreference};
+use quorate_dns::{Backend, DnsError, Handover, Ports, ZonePreference};
 use tokio::sync::watch;
 
 /// Binds the DNS ports. A socket belongs to the runtime that opens it, so this happens on the
 /// threads that will serve it.
-pub(crate) async fn open(config: &Config) -> Result<Ports, DnsError> {
+pub(crate) async fn open(config: &Config, handover: &Handover) -> Result<Ports, DnsError> {
     let users = runtime::for_users();
     let mut settings = config.dns.clone();
     for addr in &mut settings.addrs {
         *addr = config.listen_ip(*addr);
     }
-    let mut binding = pin!(Ports::bind(&settings, &config.datacenter));
+    let mut binding = pin!(Ports::bind(&settings, &config.datacenter, handover));
     poll_fn(|context| {
         let _registers_there = users.enter();
         binding.as_mut().poll(context)
@@ -53,22 +53,28 @@ pub(crate) fn serve(
     });
     let users = runtime::for_users();
     let _spawns_there = users.enter();
-    let stopping = tasks.stopping().cancelled_owned();
-    tasks.spawn_to_end("dns", dns.serve(backend, reloads, stopping));
+    tasks.spawn_to_end("dns", dns.serve(backend, reloads));
     Some(first)
 }
 
-/// What the DNS server reads the catalog with. `has_issued_token` says that the agent's own token comes
-/// from a secret file or an enrolment.
+/// How the DNS server reads the catalog.
+pub(crate) struct Reading {
+    pub(crate) reader: Reader,
+    pub(crate) last_results: LastResults,
+    /// Whether the agent's own token comes from a secret file or an enrolment.
+    pub(crate) has_issued_token: bool,
+}
+
+/// What the DNS server needs from the agent.
 pub(crate) fn backend(
     config: &Config,
     cluster: &Cluster,
     host: &Arc<dyn Host>,
     machine: &Arc<OwnMachine>,
     warnings: &Warnings,
-    reader: &Reader,
-    has_issued_token: bool,
+    reading: Reading,
 ) -> Backend {
+    let reader = reading.reader;
     let host = Arc::clone(host);
     let machine = Arc::clone(machine);
     let dns = &config.dns;
@@ -82,9 +88,12 @@ pub(crate) fn backend(
             least: dns.prefer_zone_min,
         }),
         reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
-        remote_reader: has_issued_token
+        remote_reader: reading
+            .has_issued_token
             .then(|| reader.for_caller(ApiCaller::of(TokenSetting::RemoteDns))),
         warnings: warnings.clone(),
+        last_results: reading.last_results,
+        stopping: cluster.tasks.stopping(),
         node: config.node_name.to_string(),
         now_ms: Arc::new(move || host.now_ms()),
     }

@@ -121,7 +121,7 @@ async fn bind_ports(subject: &Subject) -> Result<(), AgentError> {
             return Err(AgentError::listen_for_api(addr, port.is_tls, error));
         }
     }
-    dns::open(config).await?;
+    dns::open(config, &quorate_dns::Handover::default()).await?;
     Ok(())
 }
 

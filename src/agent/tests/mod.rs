@@ -1,6 +1,6 @@
 //! Tests of the interfaces on a whole agent, which the crates below this one cannot start.
 
 mod access;
-mod dns;
+pub(crate) mod dns;
 mod http;
 mod node;

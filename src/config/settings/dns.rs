@@ -29,10 +29,12 @@ settings! {
     "dns_config.trusted_cidrs" => dns.trusted = |reader| reader.list(parse_network),
         reloaded;
 
-    /// Allow any server to answer DNS queries, not only the leader.
+    /// Allow any server to answer DNS queries, not only the leader. While none answers, names
+    /// that resolved in the last five minutes get their last answer.
     "dns_config.allow_stale" => dns.allow_stale, default("true"), reloaded;
 
-    /// Maximum staleness of a follower's data. Beyond it, the query is sent to the leader.
+    /// Maximum staleness of a follower's data. Beyond it, the query is sent to the leader. It also
+    /// limits the age of a last answer.
     "dns_config.max_stale" => dns.max_stale, default("87600h"), reloaded;
 
     /// Answer DNS queries from the agent's cache, which keeps working while no server can be

@@ -19,6 +19,7 @@ pub use served::{Served, serve_fake, serve_fake_with};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
@@ -85,6 +86,8 @@ pub struct FakeNode {
     pub stale_ms: u64,
     /// If true, blocking reads are refused for lack of room.
     pub is_full: Mutex<bool>,
+    /// How long each read takes.
+    pub delay: Duration,
     /// A read of this never completes.
     pub silent: Option<Query>,
     /// The fake's state machine, paired with the index of the latest write to it.
@@ -115,6 +118,7 @@ impl Default for FakeNode {
             workers: Workers::default(),
             stale_ms: 3,
             is_full: Mutex::default(),
+            delay: Duration::ZERO,
             silent: None,
             state: watch::Sender::new((10, state())),
         }
@@ -352,6 +356,9 @@ impl Node for FakeNode {
             self.check()?;
             if caller.datacenter.is_some() {
                 return Err(no_path());
+            }
+            if !self.delay.is_zero() {
+                tokio::time::sleep(self.delay).await;
             }
             if self.silent == Some(select.selection.query()) {
                 return pending().await;

@@ -447,6 +447,27 @@ async fn restart_keeps_services_and_check_status() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn check_keeps_its_earlier_entry_until_it_runs_after_a_restart() {
+    let world = World::new().await;
+    let mut web = with_ttl("web");
+    web["Check"] = json!({"TCP": "127.0.0.1:1", "Interval": "1h"});
+    world.register(web).await;
+    world.services.note_run("service:web");
+    tokio::task::yield_now().await;
+    let mut earlier = world.services.deciding_checks("web");
+    Arc::make_mut(&mut earlier[0].check).status = Health::Passing;
+    let status = |services: &Services| {
+        let checks = services.present_checks("web", &earlier).unwrap();
+        checks[0].check.status
+    };
+    assert_eq!(status(&world.services), Health::Critical);
+
+    let restarted = Services::new(RULES, node("n1"), world.file_store);
+    restarted.restore().await;
+    assert_eq!(status(&restarted), Health::Passing);
+}
+
+#[tokio::test(start_paused = true)]
 async fn result_counts_after_a_restart_only_if_it_is_recent_and_of_this_boot() {
     let world = World::new().await;
     let set_clock = |seconds: u64| *world.file_store.now_ms.lock().unwrap() = seconds * 1000;

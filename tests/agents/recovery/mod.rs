@@ -5,6 +5,7 @@ mod damaged_snapshots;
 pub(crate) mod failing_disk;
 pub(crate) mod failures;
 mod kept;
+mod lookups;
 pub(crate) mod lost_quorum;
 pub(crate) mod moved;
 mod peers_json;

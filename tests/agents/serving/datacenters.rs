@@ -115,7 +115,10 @@ async fn client_reads_and_writes_in_another_datacenter_which_fails_alone() {
     warns(&one, &["datacenter-unreachable", &address]).await;
     let (status, text) = client.get("/v1/kv/same/key?dc=dc2").await;
     assert!(status == 500 && text.contains(&address), "{text}");
-    let name = "web.service.dc2.consul.";
+    // Only a name that has resolved before gets an answer.
+    let known = address_of(&client, "web.service.dc2.consul.").await;
+    assert_eq!(known, "198.51.100.2");
+    let name = "other.service.dc2.consul.";
     let answer = eventually(name, || ask(client.addr(), name)).await;
     assert_eq!(answer.metadata.response_code, ResponseCode::ServFail);
     assert_eq!(client.get("/v1/status/ready").await.0, 200);

@@ -13,13 +13,18 @@ const PORT: u16 = 8600;
 
 /// Queries the addresses of a name once; `None` without an answer.
 pub(crate) async fn ask(at: Ipv4Addr, name: &str) -> Option<Message> {
+    ask_within(Duration::from_secs(1), at, name).await
+}
+
+/// Like [`ask`], with this timeout.
+pub(crate) async fn ask_within(limit: Duration, at: Ipv4Addr, name: &str) -> Option<Message> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await.ok()?;
     socket.connect((at, PORT)).await.ok()?;
     let mut question = Message::query();
     question.add_query(Query::query(Name::from_ascii(name).unwrap(), RecordType::A));
     socket.send(&question.to_vec().unwrap()).await.ok()?;
     let mut buffer = [0; 512];
-    let received = tokio::time::timeout(Duration::from_secs(1), socket.recv(&mut buffer)).await;
+    let received = tokio::time::timeout(limit, socket.recv(&mut buffer)).await;
     Message::from_vec(buffer.get(..received.ok()?.ok()?)?).ok()
 }
 

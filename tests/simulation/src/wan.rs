@@ -503,11 +503,11 @@ async fn ask(agent: Running, (from, to): (char, char), kind: u8, paths: Paths) {
         return;
     };
     let took = story::now() - began;
-    // A cache needs no path, and DNS denies that an unknown datacenter exists.
+    // A cache and the last answer of DNS need no path, and DNS denies that an unknown datacenter exists.
     let has_answer = answer
         .as_ref()
         .is_ok_and(|it| *it != json!({"Addresses": []}));
-    let fits = has_answer == works || has_answer && kind == 3;
+    let fits = has_answer == works || has_answer && matches!(kind, 3 | 4);
     Check::RemoteRequestNeedsOnlyItsPath.that(fits && took <= ANSWER_MS, || {
         format!("{what} after {took} ms; there is a path: {works}")
     });

@@ -2,6 +2,7 @@
 //! injects failures.
 
 mod hosts;
+mod last_results;
 mod names;
 mod sockets;
 
@@ -155,6 +156,8 @@ fn backend(reader: Reader) -> Backend {
         now_ms: Arc::new(|| NOW_MS),
         preference: None,
         warnings: quorate_api::warnings::Warnings::default(),
+        last_results: quorate_api::LastResults::default(),
+        stopping: tokio_util::sync::CancellationToken::new(),
     }
 }
 
@@ -168,7 +171,7 @@ fn responder(hcl: &str, backend: Backend) -> Client {
 }
 
 /// An encoded question.
-fn question(name: &str, kind: RecordType) -> Vec<u8> {
+pub(crate) fn question(name: &str, kind: RecordType) -> Vec<u8> {
     let mut message = Message::query();
     message.add_query(Target::query(Name::from_ascii(name).unwrap(), kind));
     message.to_vec().unwrap()

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use quorate_dns::{DnsError, Ports, QUERY_BYTES_MAX, tcp};
+use quorate_dns::{DnsError, Handover, Ports, QUERY_BYTES_MAX, tcp};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::task::JoinHandle;
@@ -14,20 +14,16 @@ const ANY_PORT: &str = "ports { dns = \"auto\" }";
 
 /// Serves a node `n1` at 10.0.0.1 until the token is cancelled.
 async fn serve(hcl: &str) -> (SocketAddr, CancellationToken, JoinHandle<()>) {
-    let ports = Ports::bind(
-        &settings(&format!("{ANY_PORT}, {hcl}")),
-        &"dc1".parse().unwrap(),
-    )
-    .await
-    .unwrap();
-    let (addr, stop) = (ports.addrs()[0], CancellationToken::new());
+    let ports = bind(&format!("{ANY_PORT}, {hcl}"), &Handover::default()).await;
     let node = Fake::default().node("n1", "10.0.0.1").into_node();
-    let serving = tokio::spawn(ports.serve(
-        backend(node.reader()),
-        futures_util::stream::empty(),
-        stop.clone().cancelled_owned(),
-    ));
+    let (ports, backend) = (ports.unwrap(), backend(node.reader()));
+    let (addr, stop) = (ports.addrs()[0], backend.stopping.clone());
+    let serving = tokio::spawn(ports.serve(backend, futures_util::stream::empty()));
     (addr, stop, serving)
+}
+
+async fn bind(hcl: &str, handover: &Handover) -> Result<Ports, DnsError> {
+    Ports::bind(&settings(hcl), &"dc1".parse().unwrap(), handover).await
 }
 
 async fn receive(socket: &UdpSocket) -> Message {
@@ -82,6 +78,34 @@ async fn answer_comes_from_the_address_that_was_asked() {
         socket.send(&question).await.unwrap();
         assert_eq!(receive(&socket).await.answers.len(), 1, "{any} {asked}");
     }
+}
+
+#[tokio::test]
+async fn query_that_waits_at_the_stop_gets_an_answer() {
+    let (addr, stop, _serving) = serve("").await;
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    socket.connect(addr).await.unwrap();
+    for node in [SILENT, "n1"] {
+        let question = question(&format!("{node}.node.consul."), RecordType::A);
+        socket.send(&question).await.unwrap();
+    }
+    // The second answer shows that the first query was received.
+    receive(&socket).await;
+    stop.cancel();
+    let answer = tokio::time::timeout(Duration::from_secs(30), receive(&socket)).await;
+    assert_eq!(
+        answer.unwrap().metadata.response_code,
+        ResponseCode::ServFail
+    );
+}
+
+#[tokio::test]
+async fn handed_over_socket_makes_room_for_another_address() {
+    let handover = Handover::default();
+    let port = bind(ANY_PORT, &handover).await.unwrap().addrs()[0].port();
+    let all = format!("ports {{ dns = {port} }}, addresses {{ dns = \"0.0.0.0\" }}");
+    let ports = bind(&all, &handover).await.unwrap();
+    assert_eq!(ports.addrs()[0], SocketAddr::from(([0, 0, 0, 0], port)));
 }
 
 #[tokio::test]
@@ -186,8 +210,7 @@ async fn leaked_tcp_connections_keep_nobody_out() {
 async fn port_in_use_suggests_flag() {
     let taken = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let port = taken.local_addr().unwrap().port();
-    let settings = settings(&format!("ports {{ dns = {port} }}"));
-    let bound = Ports::bind(&settings, &"dc1".parse().unwrap()).await;
+    let bound = bind(&format!("ports {{ dns = {port} }}"), &Handover::default()).await;
     let error = bound.unwrap_err();
     assert!(matches!(&error, DnsError::Listen { addr, .. } if addr.port() == port));
     assert!(error.to_string().contains("-dns-port"), "{error}");
