@@ -20,6 +20,8 @@ use super::{ApiCaller, ErrorKind, NodeError, Options, ROW_BYTES, ReadResult, Rea
 const LIFETIME: Duration = Duration::from_mins(5);
 /// How long a lookup that has a last result waits for a server. Resolvers wait 2 s or more.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// The default of `max_stale`. A server that has had no leader since its start reports just this lag.
+const NO_BOUND: Duration = Duration::from_hours(87_600);
 /// The results may take the agent's memory divided by this.
 const MEMORY_DIVISOR: usize = 32;
 
@@ -227,9 +229,14 @@ impl Entry {
     }
 
     fn is_young(&self, max_stale: Option<Duration>) -> bool {
-        let kept = self.received.elapsed();
-        kept < LIFETIME && max_stale.is_none_or(|max| kept.saturating_add(self.lag) <= max)
+        is_usable(self.received.elapsed(), self.lag, max_stale)
     }
+}
+
+/// Whether a result may be used that was `kept` for this long, and had this `lag` when it arrived.
+fn is_usable(kept: Duration, lag: Duration, max_stale: Option<Duration>) -> bool {
+    let bound = max_stale.filter(|max| *max < NO_BOUND);
+    kept < LIFETIME && bound.is_none_or(|max| kept.saturating_add(lag) <= max)
 }
 
 /// Whether the read has reached no server that could answer it. A failed connection has no kind of
@@ -239,4 +246,17 @@ fn is_silence(error: &NodeError) -> bool {
         error.kind(),
         ErrorKind::NoLeader | ErrorKind::NoServers | ErrorKind::Other
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn result_of_a_server_that_has_just_restarted_is_used_unless_max_stale_is_set() {
+        let kept = Duration::from_secs(1);
+        assert!(is_usable(kept, NO_BOUND, Some(NO_BOUND)));
+        assert!(!is_usable(kept, NO_BOUND, Some(LIFETIME)));
+        assert!(!is_usable(LIFETIME, Duration::ZERO, Some(NO_BOUND)));
+    }
 }
