@@ -661,11 +661,12 @@ dns_config {
   # a client so do private networks. Reloadable.
   #trusted_cidrs = ["10.0.0.0/8"]
 
-  # Allow any server to answer DNS queries, not only the leader. Reloadable.
+  # Allow any server to answer DNS queries, not only the leader. While none answers, names that
+  # resolved in the last five minutes get their last answer. Reloadable.
   allow_stale = true
 
-  # Maximum staleness of a follower's data. Beyond it, the query is sent to the leader.
-  # Reloadable.
+  # Maximum staleness of a follower's data. Beyond it, the query is sent to the leader. It also
+  # limits the age of a last answer. Reloadable.
   max_stale = "87600h"
 
   # Answer DNS queries from the agent's cache, which keeps working while no server can be
@@ -841,7 +842,7 @@ backup {
 
   # New servers restore the newest backup once the cloud confirms that the old servers are gone,
   # or an operator does. With false they always wait for the operator. With true, survivors
-  # without a quorum also take part, and moved disks and replaced clusters stop serving.
+  # without a quorum also take part, and disks that have moved wait before they serve.
   #restore_at_bootstrap = true
 }
 

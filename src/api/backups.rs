@@ -15,6 +15,9 @@ pub trait Recovery: Send + Sync {
     /// Plans a recovery on this server, and with the plan's `digest` carries it out.
     fn recover(&self, choice: Choice, digest: Option<String>) -> Pending<'_, RecoveryReport>;
 
+    /// Drops the recovery that was stored while this server was stopped. Returns whether there was one.
+    fn cancel_stored_plan(&self) -> Pending<'_, bool>;
+
     /// Lists the backups in this server's store.
     fn stored_backups(&self) -> Pending<'_, Vec<StoredBackup>>;
 

@@ -178,6 +178,14 @@ impl Manifest {
         matches!(self.fork, Some(Fork::Copied | Fork::Confirmed))
     }
 
+    /// The server that has declared the manifest's cluster lost.
+    pub const fn declared_by(&self) -> Option<&Server> {
+        match &self.phase {
+            Phase::Lost { declared_by, .. } => Some(declared_by),
+            Phase::Proposed | Phase::Serving => None,
+        }
+    }
+
     pub fn order(&self) -> Option<&Order> {
         self.challenge.as_ref()?.order.as_ref()
     }
@@ -225,6 +233,28 @@ impl Manifest {
         }
         let mut earlier = self.predecessors.iter();
         earlier.any(|old| old.cluster == cluster && (old.was_challenged || has_moved))
+    }
+
+    /// Whether the server `own` is known to have another `retry_join` than the manifest's cluster.
+    /// `sources` are its provider strings, and `addresses` its other entries.
+    pub fn has_other_sources(
+        &self,
+        own: &Server,
+        sources: &[String],
+        addresses: &[String],
+    ) -> bool {
+        let shares = |own: &[String], listed: &[String]| {
+            own == listed || own.iter().any(|entry| listed.contains(entry))
+        };
+        let has_same_sources = match &self.addresses {
+            _ if !self.sources.is_empty() => shares(sources, &self.sources),
+            Some(listed) => sources.is_empty() && shares(addresses, listed),
+            // An earlier version has left nothing to compare, and its deployments must go on restoring.
+            None => true,
+        };
+        // Each server may have its own list, and the manifest has only the leader's.
+        let is_listed = own.machine.is_some() && self.servers.contains(own);
+        !has_same_sources && !is_listed && self.sources != [UNKNOWN_SOURCE]
     }
 
     /// Whether a holder of this server's key vouches for [`Self::has_replaced`]. Only that may stop it.
@@ -293,7 +323,7 @@ impl Manifest {
     }
 
     /// Makes [`Self::source`] the manifest's backup, so that a late upload of older data cannot hide it.
-    pub(crate) fn with_newest(&self, newest: Option<Backup>) -> Self {
+    pub fn with_newest(&self, newest: Option<Backup>) -> Self {
         Self {
             backup: self.source(newest),
             index: self.index.max(newest.map_or(0, |newest| newest.name.index)),
@@ -306,6 +336,47 @@ impl Manifest {
         Self {
             challenge: Some(Challenge { number, order }),
             ..self.clone()
+        }
+    }
+
+    /// The manifest once a challenge has gone unanswered. From then on its cluster may not serve.
+    pub fn declared_lost(mut self, by: Server, survivors: Vec<Server>, ends_lineage: bool) -> Self {
+        // A predecessor that still serves has answered the challenge by listing itself as a rival.
+        for old in &mut self.predecessors {
+            old.was_challenged |= !self.rivals.contains(&old.cluster);
+        }
+        Self {
+            phase: Phase::Lost {
+                declared_by: by,
+                committed: self.backup.map_or_default(Backup::committed),
+                ends_lineage,
+            },
+            is_copy: false,
+            is_signed: true,
+            servers: survivors,
+            has_old_machines: false,
+            challenge: None,
+            ..self
+        }
+    }
+
+    /// Records the rivals that an operator has given up as replaced, which stops them.
+    pub fn replace_rivals(&mut self, given_up: &BTreeSet<ClusterId>) {
+        for cluster in &self.rivals & given_up {
+            self.rivals.remove(&cluster);
+            let mut earlier = self.predecessors.iter_mut();
+            if let Some(known) = earlier.find(|old| old.cluster == cluster) {
+                known.was_challenged = true;
+                // Its last backups must not make it a rival again.
+                known.last_index = None;
+            } else {
+                self.predecessors.truncate(PREDECESSORS_MAX - 1);
+                self.predecessors.push(Predecessor {
+                    cluster,
+                    was_challenged: true,
+                    last_index: None,
+                });
+            }
         }
     }
 

@@ -23,6 +23,8 @@ pub struct Observed {
     pub held: BTreeSet<ClusterId>,
     /// Those whose clients may follow.
     pub released: BTreeSet<ClusterId>,
+    /// The sides of a split against which an operator has kept this server's cluster.
+    pub given_up: BTreeSet<ClusterId>,
     /// The clusters that keep this blank server from bootstrapping, although it knows no live server
     /// of them. It has heard of them before it read the manifest.
     pub heard: BTreeSet<ClusterId>,
@@ -63,7 +65,7 @@ pub struct Member {
     pub has_moved: bool,
     /// Whether it has stopped serving because it was replaced.
     pub is_fenced: bool,
-    /// Only a server with `restore_at_bootstrap` lets its store stop it.
+    /// Only a survivor with `restore_at_bootstrap` hands its data over to a restore.
     pub restores: bool,
 }
 

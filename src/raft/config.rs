@@ -92,6 +92,8 @@ pub struct RaftConfig {
     /// 10,240). They let a slightly lagging peer catch up without receiving the snapshot. Fewer are
     /// kept if they are large.
     pub trailing_logs: u64,
+    /// Whether this node takes part in no election until its [gate](super::VoteGate) has allowed that.
+    pub checks_first_vote: bool,
 }
 
 impl Default for RaftConfig {
@@ -100,6 +102,7 @@ impl Default for RaftConfig {
             multiplier: 5,
             snapshot_threshold: 16_384,
             trailing_logs: 10_240,
+            checks_first_vote: false,
         }
     }
 }

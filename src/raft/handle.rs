@@ -33,6 +33,7 @@ use super::status::{Contact, Metrics, Status, StatusWatch};
 use super::stores::{open_stores, restore_term};
 use super::type_config::{Peer, Proposal, TypeConfig, Written, encoded_len};
 use super::view::{self, RaftView};
+use super::vote_gate::VoteGate;
 use super::watchers::Watch;
 use super::{RaftConfig, ServerState, age, lease};
 
@@ -131,7 +132,8 @@ impl Raft {
             .map_err(|fatal| RaftError::restore(&root_cause(&fatal)))?;
         connector.quorum.set_metrics(raft.metrics());
         let votes_from = began + wait_to_vote(&raft, timers).await?;
-        let inbox = Arc::new(Inbox::new(raft.clone(), &connector, votes_from));
+        let vote_gate = VoteGate::new(config.checks_first_vote);
+        let inbox = Arc::new(Inbox::new(raft.clone(), &connector, votes_from, vote_gate));
         let pace = Pace {
             raft: raft.clone(),
             inbox: Arc::clone(&inbox),

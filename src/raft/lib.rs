@@ -46,6 +46,7 @@ mod status;
 mod stores;
 mod type_config;
 pub mod view;
+mod vote_gate;
 mod watchers;
 
 pub mod testing;
@@ -60,3 +61,4 @@ pub use network::{Transport, TransportError};
 pub use snapshot::SnapshotError;
 pub use status::{PeerStatus, ServerState, Status, StatusWatch};
 pub use type_config::Peer;
+pub use vote_gate::VoteGate;

@@ -10,7 +10,7 @@
 //! term.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use openraft::{EntryPayload, Membership};
 use quorate_base::host::Location;
@@ -129,8 +129,8 @@ pub fn look(dir: &Location, own: RaftId) -> Result<Stored, OfflineError> {
 }
 
 /// Returns the log's directory if that directory is missing or has no log files. Blocks.
-pub fn missing_log(dir: &Path) -> Option<PathBuf> {
-    let log = log_dir(&Location::real(dir));
+pub fn missing_log(dir: &Location) -> Option<PathBuf> {
+    let log = log_dir(dir);
     matches!(LogStore::is_on_disk(&log), Ok(false)).then(|| log.path().to_owned())
 }
 
@@ -141,13 +141,12 @@ pub fn missing_log(dir: &Path) -> Option<PathBuf> {
 /// # Errors
 /// See [`OfflineError`]. The existing data is unchanged after an error.
 pub fn write_snapshot(
-    dir: &Path,
+    dir: &Location,
     own: RaftId,
     peers: &[StoredPeer],
     upto: Upto,
     lost_clusters: u64,
 ) -> Result<(), OfflineError> {
-    let dir = &Location::real(dir);
     let data = Data::read(dir, own)?;
     let end = data.end(dir, upto)?;
     let mut state = data.replay(dir, end)?;
@@ -200,8 +199,7 @@ pub fn last_entry(dir: &Location) -> Result<Option<EntryId>, OfflineError> {
 ///
 /// # Errors
 /// See [`OfflineError`].
-pub fn drop_covered(dir: &Path, own: RaftId) -> Result<(), OfflineError> {
-    let dir = &Location::real(dir);
+pub fn drop_covered(dir: &Location, own: RaftId) -> Result<(), OfflineError> {
     let data = Data::read(dir, own)?;
     match data.start.last_log_id {
         Some(upto) => Ok(drop_entries(&log_dir(dir), own, upto)?),

@@ -164,9 +164,11 @@ impl Pace {
             timer.is_gone = true;
         }
         sleep_until(timer.expires_at(self.timers, election_slot.turn)).await;
-        if self.inbox.last_contact() == timer.heard {
+        let inbox = &self.inbox;
+        let may_stand = inbox.vote_gate.may_stand(inbox.last_quorum_contact()).await;
+        if inbox.last_contact() == timer.heard {
             let now = Instant::now();
-            if self.inbox.disks.delays_election() || self.inbox.lacks_committed_entries() {
+            if !may_stand || inbox.disks.delays_election() || inbox.lacks_committed_entries() {
                 // The voters' intervals are multiples of each other. Without jitter, two voters
                 // that have split one vote would try again at the same moment, and split it again.
                 timer.voted = Some(now + self.timers.vote().mul_f64(rand::random_range(0.0..0.5)));

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use futures_util::future::ready;
 use quorate_api::backups::{self, BackupAvailability, Choice, RecoveryReport, StoredBackup};
 use quorate_api::node::{Chunks, Pending};
 use quorate_api::warnings::Warnings;
@@ -22,10 +21,10 @@ use tokio::sync::{Mutex, Notify, watch};
 
 use crate::backups::{Backups, api};
 use crate::handler::RecoveryHandler;
-use crate::restore::at_bootstrap::{self, RestoreInputs};
+use crate::restore::at_bootstrap;
 use crate::server::ServerRecovery;
 use crate::succession::Successions;
-use crate::{command, follow, losses, lost_writes};
+use crate::{command, follow, losses, lost_writes, votes};
 
 /// The backups and the recovery of a running agent.
 #[derive(Debug, Clone)]
@@ -95,7 +94,10 @@ impl Recovery {
                 is_succession_due: Mutex::new(true),
                 loss_recorded: Notify::new(),
                 empty_start_ordered: Notify::new(),
+                directory: startup.directory.clone(),
+                machine: inputs.machine,
                 config: Arc::clone(config),
+                settings: inputs.settings,
                 dir: startup.dir.clone(),
                 clock: Arc::clone(&startup.clock),
                 warnings: inputs.warnings,
@@ -108,20 +110,17 @@ impl Recovery {
             tasks.spawn("restores", lost_writes::watch_restores(Arc::clone(&server)));
             tasks.spawn("empty-start", command::empty::run(Arc::clone(&server)));
             if let Some(backups) = Backups::new(&server) {
-                let restore = RestoreInputs {
-                    directory: startup.directory.clone(),
-                    machine: inputs.machine,
-                    settings: inputs.settings,
-                };
-                let restoring = at_bootstrap::run(
-                    Arc::clone(&server),
-                    restore,
-                    formation.gate,
-                    inputs.on_restored,
-                );
+                let restoring =
+                    at_bootstrap::run(Arc::clone(&server), formation.gate, inputs.on_restored);
                 tasks.spawn("restore", Box::pin(restoring));
                 tasks.spawn("backups", backups.run());
             }
+            let voter = Arc::clone(&server);
+            let voting = async move {
+                voter.run_stored_plan().await;
+                votes::guard(&voter).await;
+            };
+            tasks.spawn("votes", Box::pin(voting));
             handlers.register(RecoveryHandler(Arc::clone(&server)));
             running = Some(server);
         }
@@ -133,6 +132,12 @@ impl Recovery {
             cluster,
             server: running,
         }
+    }
+
+    fn server(&self) -> Result<&ServerRecovery, NodeError> {
+        let why = "this agent is a client; run this command on a server";
+        let server = self.server.as_deref();
+        server.ok_or_else(|| NodeError::Invalid(why.to_owned()))
     }
 
     pub fn status(&self) -> RecoveryStatus {
@@ -162,11 +167,11 @@ impl Recovery {
 
 impl backups::Recovery for Recovery {
     fn recover(&self, choice: Choice, digest: Option<String>) -> Pending<'_, RecoveryReport> {
-        let Some(server) = &self.server else {
-            let why = "this agent is a client; run this command on a server";
-            return ready(Err(NodeError::Invalid(why.to_owned()))).boxed();
-        };
-        server.recover(choice, digest).boxed()
+        async move { self.server()?.recover(choice, digest).await }.boxed()
+    }
+
+    fn cancel_stored_plan(&self) -> Pending<'_, bool> {
+        async { self.server()?.cancel_stored_plan().await }.boxed()
     }
 
     fn stored_backups(&self) -> Pending<'_, Vec<StoredBackup>> {

@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, ready};
 use quorate_autojoin::bootstrap::Offer;
 use quorate_base::acl::ApiCaller;
-use quorate_base::types::RaftId;
+use quorate_base::types::{ClusterId, Named, RaftId};
 use quorate_server::protocol::{Request, Response, SurvivorStep};
 use quorate_server::rpc::Caller;
 use quorate_server::serve::handlers::{Handler, failed};
@@ -29,6 +29,8 @@ impl Handler for RecoveryHandler {
             Request::Survivor => self.describe_data().boxed(),
             Request::SurvivorStep(to, step) => self.take_step(sender, *to, *step).boxed(),
             Request::RecordLoss(loss) => self.write_loss(sender, &loss.0).boxed(),
+            Request::Summary => self.summary().boxed(),
+            Request::Yield(kept) => ready(self.yield_to(*kept)).boxed(),
             Request::Predecessors => ready(self.predecessors()).boxed(),
             Request::BackupView => ready(self.backup_view()).boxed(),
             _ => return None,
@@ -54,6 +56,10 @@ impl RecoveryHandler {
         }
     }
 
+    async fn summary(&self) -> Response {
+        Response::Summary(Box::new(Named(self.0.summary().await)))
+    }
+
     async fn take_step(&self, sender: &Caller, to: RaftId, step: SurvivorStep) -> Response {
         // The server port also admits agents without a cluster.
         if sender.cluster != self.0.cluster.membership.cluster() {
@@ -73,6 +79,11 @@ impl RecoveryHandler {
             Ok(()) => Response::Changed,
             Err(error) => Response::Failed(error),
         }
+    }
+
+    fn yield_to(&self, kept: ClusterId) -> Response {
+        self.0.yield_to(kept);
+        Response::Changed
     }
 
     fn predecessors(&self) -> Response {

@@ -6,6 +6,7 @@
 //! | `backups` | the leader's scheduled backups, the last one before a stop, and the operator's access to them |
 //! | `restore` | watches the store: restores at bootstrap, and fences a server whose cluster was replaced |
 //! | `command` | `operator raft recover` on a running server |
+//! | `votes` | keeps a server out of elections while it knows that its cluster was recovered elsewhere |
 //! | `disk` | continues a cluster from one server's disk, at that server's next start |
 //! | `losses` | records lost writes in the replicated state, and warns of them |
 //! | `succession` | records which cluster has replaced which, and moves a client to the successor |
@@ -14,6 +15,7 @@
 
 mod backups;
 mod command;
+mod contacts;
 pub mod disk;
 mod follow;
 mod handle;
@@ -26,6 +28,7 @@ mod server;
 mod succession;
 #[cfg(test)]
 mod tests;
+mod votes;
 
 pub use backups::last::BACKUP_TIMEOUT;
 pub use handle::{Inputs, Recovery, RecoveryStatus};

@@ -3,13 +3,12 @@
 //! A loss is often noticed when nothing can be written: there is no leader, the state is about to be
 //! replaced, or a server is too old for the command. So every loss first waits in the data directory.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use quorate_api::NodeError;
 use quorate_api::warnings::TICK;
-use quorate_base::datadir::{DataDir, DataDirError};
-use quorate_base::host::{lock, sleep_to_tick};
+use quorate_base::datadir::DataDirError;
+use quorate_base::host::sleep_to_tick;
 use quorate_base::log::{debug, warn};
 use quorate_base::types::{ClusterId, chain};
 use quorate_formation::server::identity::HandedOver;
@@ -19,48 +18,10 @@ use quorate_state::losses::{Change, Loss, LossCause, Losses};
 use quorate_state::releases::V0_10;
 
 use crate::disk::Intent;
+use crate::disk::pending_losses::{change, pending, remember};
 use crate::loss_warnings;
 use crate::server::ServerRecovery;
 use crate::succession::{SHARE_INTERVAL, TIMEOUT};
-
-/// Name of the record of the losses that are not in the log yet.
-const RECORD: &str = "pending-losses";
-
-/// Held while the record is changed, so that a removal cannot overwrite a loss that was just added.
-static CHANGING: Mutex<()> = Mutex::new(());
-
-/// Stores a loss until the cluster has it. A loss with the same cause is replaced. Does blocking I/O.
-///
-/// The task reads the record when it starts. On a running server, use [`ServerRecovery::record_loss`].
-pub(crate) fn remember(dir: &DataDir, cause: LossCause, now_ms: u64) -> Result<(), DataDirError> {
-    change(dir, |losses| losses.add(Loss::new(cause, now_ms))).map(drop)
-}
-
-/// The clusters that an operator has given up, as far as the log may not have that yet. Does blocking I/O.
-#[cfg_attr(
-    not(test),
-    expect(dead_code, reason = "the choice between two sides will read it")
-)]
-pub(crate) fn pending_given_up(dir: &DataDir) -> Result<BTreeSet<ClusterId>, DataDirError> {
-    Ok(pending(dir)?.given_up())
-}
-
-pub(crate) fn pending(dir: &DataDir) -> Result<Losses, DataDirError> {
-    Ok(dir.load(RECORD)?.unwrap_or_default())
-}
-
-/// Returns the record after the change.
-fn change(dir: &DataDir, edit: impl FnOnce(&mut Losses)) -> Result<Losses, DataDirError> {
-    let _changing = lock(&CHANGING);
-    let mut losses = pending(dir)?;
-    edit(&mut losses);
-    if losses.is_empty() {
-        dir.remove(RECORD)?;
-    } else {
-        dir.store(RECORD, &losses)?;
-    }
-    Ok(losses)
-}
 
 /// Runs until the agent stops.
 pub(crate) async fn run(server: Arc<ServerRecovery>) {
@@ -176,22 +137,5 @@ impl ServerRecovery {
         // The leader answers only after a majority has stored the entry.
         let sent = call::record_loss(loss).send(pool, peer.rpc_addr, TIMEOUT * 5);
         sent.await.map_err(|error| chain(&error))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn repeated_cause_is_one_loss() {
-        let dir = DataDir::memory();
-        let cluster = ClusterId::new(u128::MAX);
-        for now_ms in [1, 2] {
-            remember(&dir, LossCause::GivenUp { cluster }, now_ms).unwrap();
-            remember(&dir, LossCause::SnapshotRestored, now_ms).unwrap();
-        }
-        assert_eq!(pending(&dir).unwrap().iter().count(), 2);
-        assert_eq!(pending_given_up(&dir).unwrap(), [cluster].into());
     }
 }

@@ -31,6 +31,18 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 /// server that has no leader for this long counts as a survivor.
 pub(crate) const ELECTION: Duration = Duration::from_secs(3);
 
+/// Makes the next start call these servers first. The other addresses stay, in case these servers move
+/// before the restart. Does blocking I/O.
+pub(crate) fn remember_first(
+    dir: &DataDir,
+    mut servers: Vec<PeerAddress>,
+) -> Result<(), DataDirError> {
+    let mut others = dir.peers()?;
+    others.retain(|(_, addr)| servers.iter().all(|(_, server)| server != addr));
+    servers.extend(others);
+    dir.store_peers(&servers)
+}
+
 /// One agent's record of the clusters that its own has replaced, and its search for a successor.
 #[derive(Debug, Clone)]
 pub(crate) struct Successions {
@@ -177,7 +189,7 @@ impl Successions {
         &self,
         decision: ReplacementDecision,
         offer: &Offer,
-        mut homes: Vec<PeerAddress>,
+        homes: Vec<PeerAddress>,
     ) -> Result<(), DataDirError> {
         let next = match decision {
             ReplacementDecision::Record(more) => return self.record(more).await,
@@ -189,11 +201,7 @@ impl Successions {
             .add_predecessors(predecessors)
             .await?;
         let stored = self.dir.work(move |dir| {
-            // Keep the other clients, in case these servers move before the restart.
-            let mut others = dir.peers()?;
-            others.retain(|(_, addr)| homes.iter().all(|(_, server)| server != addr));
-            homes.extend(others);
-            dir.store_peers(&homes)?;
+            remember_first(dir, homes)?;
             dir.store(cluster_id::RECORD, &next)
         });
         stored.await?;

@@ -18,8 +18,8 @@ const CRATES: &[(&str, &[&str])] = &[
         "access", "enrolled", "keyring", "secret", "replica_link", "start", "warnings", "handle",
     ]),
     ("src/recovery", &[
-        "disk", "succession", "server", "loss_warnings", "losses", "backups", "restore", "command",
-        "follow", "lost_writes", "handler", "handle",
+        "disk", "succession", "server", "contacts", "loss_warnings", "losses", "backups", "restore", "votes",
+        "command", "follow", "lost_writes", "handler", "handle",
     ]),
     ("src/health", &["status", "subjects", "protection", "why", "warnings", "handler", "handle"]),
     ("src/agent", &[

@@ -71,12 +71,12 @@ async fn recovery_by_root_keeps_file_ownership() {
     chown(&here, Some(other), Some(other)).expect("this test needs root");
     let disk = FaultyDisk::new(&world);
     let owner = |name: &str| here.join(name).metadata().map(|file| file.uid()).ok();
-    disk.fail("write", Errno::Full, "recovery.record.tmp");
+    disk.fail("write", Errno::Full, "stored-plan.record.tmp");
     let failed = recover(&disk, &here, "--apply").await;
     assert_eq!(failed.code, Some(1), "{failed:?}");
-    assert_ne!(owner("recovery.record.tmp"), Some(0));
+    assert_ne!(owner("stored-plan.record.tmp"), Some(0));
     disk.mend();
     let applied = recover(&disk, &here, "--apply").await;
     assert_eq!(applied.code, Some(0), "{applied:?}");
-    assert_eq!(owner("recovery.record"), Some(other));
+    assert_eq!(owner("stored-plan.record"), Some(other));
 }

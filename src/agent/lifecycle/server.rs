@@ -44,8 +44,11 @@ pub(super) async fn open(
 fn prepare(dir: &DataDir, starting: Starting, now_ms: u64) -> Result<RaftId, AgentError> {
     disk::before_ids(dir)?;
     // A recovery comes first, because it keeps the raft id under any node id.
-    if dir.known_raft_id()?.is_some() {
-        disk::at_start(dir, now_ms)?;
+    if let Some(raft_id) = dir.known_raft_id()?
+        && disk::at_start(dir, now_ms)? == disk::Start::WithStoredPlan
+    {
+        // The server restarts after the check, whatever that finds.
+        return Ok(raft_id);
     }
     // Store the raft id before writing any raft file. Raft files without an id would appear to
     // belong to another server.

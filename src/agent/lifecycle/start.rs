@@ -119,6 +119,7 @@ async fn open(
 
     let dir = open_dir(&*unbound_host, &config).await?;
     dir.work(quorate_recovery::disk::former::take_back).await?;
+    dir.work(quorate_recovery::disk::detach_drill).await?;
     config.node_name = inherit::name(&config, &dir).await;
     let host_name = std::mem::replace(&mut written.node_name, config.node_name.clone());
     let host = leaving_from(Arc::clone(&unbound_host), config.bind_addr);

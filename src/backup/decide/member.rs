@@ -1,6 +1,6 @@
 //! Decides what a server of a cluster does: as its leader, after a move, and as a survivor.
 
-use super::super::manifest::{Fork, Manifest, Phase};
+use super::super::manifest::{Fork, Manifest, Order, Phase};
 use super::super::observed::{CloudReport, Leader, Member, Observed, Role};
 use super::super::records::{Server, SuccessorRecord};
 use super::{Cause, Stage, Step, missing, require, write, write_if_changed};
@@ -28,7 +28,7 @@ impl Observed {
         // The manifest forgets old predecessors, so a fence ends only once the manifest lists this server.
         let is_replaced = manifest.proves_replaced(member.cluster, &self.own)
             || member.is_fenced && (!is_listed || manifest.has_replaced(member.cluster, &self.own));
-        if member.restores && member.is_fenced != is_replaced {
+        if member.is_fenced != is_replaced {
             return Ok(Stage::Fence(is_replaced));
         }
         if is_trusted && manifest.awaits_survivor(member.cluster, &self.own) && member.restores {
@@ -41,13 +41,11 @@ impl Observed {
         }
         match member.role {
             Role::Leader(leader) if !is_own => self.as_rival(member, manifest, leader, is_replaced),
-            Role::Leader(leader)
-                if is_replaced || member.has_moved && !self.has_taken_over(manifest, leader) =>
-            {
-                self.resume(member, manifest, leader, is_replaced)
+            _ if is_replaced => Err(Stage::Blocked(Cause::Replaced)),
+            Role::Leader(leader) if member.has_moved && !self.has_taken_over(manifest, leader) => {
+                self.resume(member, manifest, leader)
             }
             Role::Leader(leader) => Ok(self.lead(member, manifest, leader)),
-            _ if is_replaced => Err(Stage::Blocked(Cause::Replaced)),
             Role::Follower if !member.has_moved => Ok(Stage::Idle),
             _ if !is_own => Err(Stage::Blocked(Cause::SeveralClusters(
                 [manifest.cluster, member.cluster].into(),
@@ -76,6 +74,7 @@ impl Observed {
     /// Keeps the manifest current, which also objects to any challenge.
     fn lead(&self, member: &Member, manifest: &Manifest, leader: Leader) -> Stage {
         let mut next = self.led(manifest, member, leader);
+        next.replace_rivals(&self.given_up);
         // No other leader of this cluster can have had a quorum since this one's record.
         let is_copied = manifest.leader.is_some_and(|other| other != leader.id)
             && leader.recorded_in.is_some_and(|own| own < manifest.number);
@@ -131,14 +130,8 @@ impl Observed {
         member.servers.iter().map(locate).collect()
     }
 
-    /// Lets a cluster serve again whose disks have moved, or that was declared lost.
-    fn resume(
-        &self,
-        member: &Member,
-        manifest: &Manifest,
-        leader: Leader,
-        is_replaced: bool,
-    ) -> Step {
+    /// Lets a cluster serve again whose disks have moved.
+    fn resume(&self, member: &Member, manifest: &Manifest, leader: Leader) -> Step {
         let mut next = self.led(manifest, member, leader);
         if self.order(manifest).is_some() {
             self.await_silence(manifest)?;
@@ -150,7 +143,6 @@ impl Observed {
                 .take_if(|backup| backup.name.cluster == member.cluster);
             next.inherited.retain(|name| name.cluster != member.cluster);
         } else {
-            require(!is_replaced, Cause::Replaced)?;
             self.prove_own_data(member, manifest, leader)?;
         }
         next.moved_from.clone_from(&manifest.servers);
@@ -205,8 +197,11 @@ impl Observed {
         leader: Leader,
         is_replaced: bool,
     ) -> Step {
-        if let Phase::Lost { declared_by, .. } = &manifest.phase
-            && declared_by.is(&self.own)
+        // With `peers.json`, any of the survivors may have declared the loss, and any may lead.
+        let has_continued = !is_replaced && self.released.contains(&manifest.cluster);
+        let is_survivor = |server: &Server| member.servers.iter().any(|own| own.is(server));
+        if let Some(declared_by) = manifest.declared_by()
+            && (declared_by.is(&self.own) || has_continued && is_survivor(declared_by))
         {
             return Ok(Stage::Succeed(SuccessorRecord {
                 successor: member.cluster,
@@ -232,8 +227,17 @@ impl Observed {
             self.await_silence(manifest)?;
             return self.declare_lost(manifest, None, Vec::new());
         }
-        // A recovery by hand names the predecessor without asking the store, and may have run on a copy.
-        if !is_replaced && self.released.contains(&manifest.cluster) {
+        // The other side objects until its servers have learnt of the operator's choice.
+        if serves && self.given_up.contains(&manifest.cluster) && manifest.challenge.is_none() {
+            return Ok(write(manifest.challenged(Some(Order {
+                given_to: self.own.clone(),
+                cluster: manifest.cluster,
+                backup: None,
+                purpose: None,
+            }))));
+        }
+        // A forced recovery names the predecessor without asking the store, and may have run on a copy.
+        if has_continued {
             self.prove_own_data(member, manifest, leader)?;
             return self.declare_lost(manifest, None, Vec::new());
         }

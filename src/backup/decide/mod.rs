@@ -113,7 +113,7 @@ fn require(condition: bool, cause: Cause) -> Step<()> {
 
 /// The servers in `listed` whose machines do not take part. A machine takes part if one of the `present`
 /// servers runs on it, also with a new disk, as after a reimage.
-fn missing(listed: &[Server], present: &[Server]) -> Vec<Server> {
+pub fn missing(listed: &[Server], present: &[Server]) -> Vec<Server> {
     let takes_part = |listed: &Server| {
         let is_there = |server: &Server| server.is(listed) || server.has_machine_of(listed);
         present.iter().any(is_there)

@@ -1,8 +1,8 @@
 //! The steps that every takeover has in common: the proof or the order, the challenge, and the loss.
 
-use super::super::manifest::{Manifest, Order, Phase, Purpose, UNKNOWN_SOURCE};
+use super::super::manifest::{Manifest, Order, Purpose, UNKNOWN_SOURCE};
 use super::super::observed::{Answer, CloudReport, Observed, Stored};
-use super::super::records::{Backup, Server};
+use super::super::records::Server;
 use super::{Cause, Stage, Step, require, several_clusters, write, write_if_changed};
 
 impl Observed {
@@ -24,7 +24,6 @@ impl Observed {
 
     /// Passes once a successor may be formed without an operator.
     pub(super) fn prove_loss(&self, manifest: &Manifest, missing: Vec<Server>) -> Step<()> {
-        // The cloud is asked in any case, so that `raft recover` knows whether the machines exist.
         let report = self.ask_cloud(manifest, missing)?;
         let stored = self.stored(manifest)?;
         require(!stored.has_other_key, Cause::OtherKey)?;
@@ -61,20 +60,8 @@ impl Observed {
         require(!self.has_other_sources(manifest), Cause::OtherSources)
     }
 
-    /// Whether this server is known to have another `retry_join` than the manifest's cluster.
     fn has_other_sources(&self, manifest: &Manifest) -> bool {
-        let shares = |own: &[String], listed: &[String]| {
-            own == listed || own.iter().any(|entry| listed.contains(entry))
-        };
-        let has_same_sources = match &manifest.addresses {
-            _ if !manifest.sources.is_empty() => shares(&self.sources, &manifest.sources),
-            Some(addresses) => self.sources.is_empty() && shares(&self.addresses, addresses),
-            // An earlier version has left nothing to compare, and its deployments must go on restoring.
-            None => true,
-        };
-        // Each server may have its own list, and the manifest has only the leader's.
-        let is_listed = self.own.machine.is_some() && manifest.servers.contains(&self.own);
-        !has_same_sources && !is_listed && manifest.sources != [UNKNOWN_SOURCE]
+        manifest.has_other_sources(&self.own, &self.sources, &self.addresses)
     }
 
     pub(super) fn check_settings(&self) -> Step<()> {
@@ -138,25 +125,13 @@ impl Observed {
             }
         }
         next.inherit(&stored.backups);
-        // A predecessor that still serves has answered the challenge by listing itself as a rival.
-        for old in &mut next.predecessors {
-            old.was_challenged |= !manifest.rivals.contains(&old.cluster);
-        }
-        next.phase = Phase::Lost {
-            declared_by: self.own.clone(),
-            committed: next.backup.map_or_default(Backup::committed),
-            ends_lineage: match order.and_then(|order| order.purpose) {
-                Some(purpose) => purpose == Purpose::Drill,
-                None => manifest.ends_lineage() || self.has_other_sources(manifest),
-            },
-        };
-        next.is_copy = false;
-        next.is_signed = true;
-        next.servers = survivors;
-        next.has_old_machines = false;
         next.sources.clone_from(&self.sources);
         next.addresses = Some(self.addresses.clone());
-        next.challenge = None;
-        Ok(write(next))
+        let ends_lineage = match order.and_then(|order| order.purpose) {
+            Some(purpose) => purpose == Purpose::Drill,
+            None => manifest.ends_lineage() || self.has_other_sources(manifest),
+        };
+        let lost = next.declared_lost(self.own.clone(), survivors, ends_lineage);
+        Ok(write(lost))
     }
 }

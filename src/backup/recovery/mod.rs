@@ -4,14 +4,16 @@
 //! repeats its digest. No plan gives up data that the operator was not shown.
 
 mod facts;
+mod split;
+mod stored;
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_base::types::{ClusterId, RaftId};
 use serde::{Deserialize, Serialize};
 
-pub use self::facts::{Continuation, Facts, Member, Survivor};
+pub use self::facts::{CloudAnswer, Continuation, Facts, Member, OtherCluster, Summary, Survivor};
+pub use self::stored::{Halt, check_stored};
 use super::manifest::{Fork, Manifest, Purpose};
 use super::records::{Name, Position};
 
@@ -34,6 +36,8 @@ pub enum Source {
     Newest,
     /// The data on these servers, although there is newer data.
     Own,
+    /// The data of this side of a split.
+    Side(ClusterId),
     Backup(Name),
     File,
     Empty,
@@ -49,9 +53,17 @@ pub enum Plan {
         survivors: BTreeMap<RaftId, Position>,
         /// The backup that will be restored.
         backup: Option<Name>,
+        /// The other side of a split, whose servers join the successor by themselves.
+        given_up: Option<ClusterId>,
     },
+    /// This cluster goes on as it is, and the servers of this other side join it.
+    GiveUp(ClusterId),
     /// These servers set their data aside, and join the cluster that has replaced theirs.
-    Rejoin(BTreeSet<RaftId>),
+    Rejoin {
+        servers: BTreeSet<RaftId>,
+        /// Whether the operator has chosen the successor, so that the other servers follow too.
+        is_chosen: bool,
+    },
     /// An interrupted recovery has held survivors that a quorum now needs.
     Release,
     /// This server restarts with the data that it has set aside in this folder.
@@ -91,13 +103,13 @@ pub enum Obstacle {
     Restoring,
     /// These servers have a cluster's data, so the command belongs there.
     ServersRun(Vec<String>),
-    /// This cluster has replaced the server's, and has a leader.
-    SuccessorRuns(ClusterId),
-    /// Servers of this fork or later cluster answer, so a recovery could make two clusters.
-    ForkRuns(ClusterId),
-    /// This cluster and the server's both have a leader, and each has replaced the other.
-    ReplacedEachOther(ClusterId),
-    /// The store names a successor, and the old cluster has no leader that could challenge it.
+    /// The server's cluster and this one may each have writes that the other lacks.
+    TwoSides(ClusterId),
+    /// This side has not replaced the server's, so only its own servers can make the choice for it.
+    KeepThere(ClusterId),
+    /// The operator has named a cluster that is neither side.
+    UnknownSide(ClusterId),
+    /// The store names a successor, and most of the old servers are missing.
     ReplacedMinority,
     MajorityAnswers,
     /// These survivors answer, but cannot be compared or held.
@@ -108,7 +120,12 @@ pub enum Obstacle {
     SetAside,
     /// The flags ask for data that this case cannot use.
     UnfitSource,
+    /// Without the store, it is unknown whether there is a backup.
     StoreUnreadable(String),
+    /// Without the store, the old leader cannot object.
+    CannotChallenge,
+    /// The store's cluster has another `retry_join`, as production has for staging.
+    OtherSources,
     /// Describes the backup that only other servers know of.
     BackupElsewhere(String),
     /// The operator has to choose one of the backups.
@@ -141,6 +158,7 @@ impl Plan {
             succession,
             survivors: BTreeMap::new(),
             backup: None,
+            given_up: None,
         }
     }
 }
@@ -162,36 +180,6 @@ impl Succession {
             others: lost,
             ..Self::new(old, data)
         })
-    }
-}
-
-impl Member {
-    /// The survivor whose log raft would prefer. Every server that sees the same survivors picks the
-    /// same one, so two operators cannot make two clusters.
-    pub fn best(&self) -> Option<&Survivor> {
-        let listed = self.servers.iter().filter(|server| server.is_listed);
-        listed.max_by_key(|server| (server.position, Reverse((&server.name, server.raft_id))))
-    }
-
-    /// The names of the voters that do not answer.
-    pub fn missing(&self) -> Vec<&String> {
-        let answers = |id: &RaftId| self.servers.iter().any(|server| server.raft_id == *id);
-        let voters = self.best().into_iter().flat_map(|best| &best.voters);
-        let mut names: Vec<_> = voters
-            .filter(|(id, _)| !answers(id))
-            .map(|(_, name)| name)
-            .collect();
-        names.sort();
-        names
-    }
-
-    /// Whether a recovery holds any of the servers.
-    pub fn is_held(&self) -> bool {
-        self.servers.iter().any(|server| server.is_held)
-    }
-
-    fn has_leader(&self) -> bool {
-        self.servers.iter().any(|server| server.has_leader)
     }
 }
 
@@ -249,32 +237,19 @@ impl Planner<'_> {
                 manifest.is_some_and(|manifest| manifest.clusters().contains(&name.cluster));
             return require(is_related, Obstacle::UnfitSource).map(|()| Plan::ChangeBackup(name));
         }
-        let has_lost_store = member.is_fenced
-            || manifest.is_some_and(|manifest| manifest.has_replaced(member.cluster, &facts.own));
-        // A successor that was given up still names its predecessor. Only the store knows which came last.
-        if let Some(other) = member
-            .successor
-            .filter(|next| facts.released.contains(next))
-        {
-            require(
-                has_lost_store || !member.has_leader(),
-                Obstacle::ReplacedEachOther(other),
-            )?;
+        if let Some(other) = facts.other_side(member) {
+            return self.between_sides(member, other);
         }
-        let is_replaced = has_lost_store || member.successor.is_some();
-        if is_replaced && choice.source != Source::Own {
-            require(choice.source == Source::Newest, Obstacle::UnfitSource)?;
-            let servers = member.servers.iter().map(|server| server.raft_id);
-            Ok(Plan::Rejoin(servers.collect()))
-        } else if let Some(successor) = member.successor {
-            Err(Obstacle::SuccessorRuns(successor))
-        } else if !member.has_leader() {
-            // Only a leader asks the store, so nothing else would let the successor object.
-            require(!is_replaced || choice.is_forced, Obstacle::ReplacedMinority)?;
+        if let Source::Side(named) = choice.source {
+            return Err(Obstacle::UnknownSide(named));
+        }
+        if facts.is_replaced_in_store(member) && !facts.is_declared_lost_by(member) {
+            self.without_successor(member)
+        } else if !member.has_leader() || facts.is_declared_lost_by(member) {
             self.after_lost_quorum(member)
         } else if member.is_held() {
             Ok(Plan::Release)
-        } else if is_replaced || member.has_moved {
+        } else if member.has_moved {
             self.go_on(member)
         } else {
             self.while_serving(member)
@@ -283,43 +258,58 @@ impl Planner<'_> {
 
     fn after_lost_quorum(&self, member: &Member) -> Result<Plan, Obstacle> {
         let Self { facts, choice } = self;
-        let cannot_hold = Obstacle::CannotHold(member.unasked.clone());
-        require(member.unasked.is_empty(), cannot_hold)?;
-        // A server that was only being added has no log to continue.
-        let best = member.best().ok_or(Obstacle::NoData)?;
-        if member.missing().len() * 2 < best.voters.len() && !choice.is_forced {
+        let best = Self::best_survivor(member)?;
+        if member.has_majority() && !choice.is_forced && !facts.is_declared_lost_by(member) {
             return require(member.is_held(), Obstacle::MajorityAnswers).map(|()| Plan::Release);
-        }
-        if let Some(fork) = self.latest(&member.others, member.cluster) {
-            return Err(Obstacle::ForkRuns(fork));
         }
         // The successor replaces a later cluster too. Otherwise the two would be forks.
         let in_store = facts.manifest.as_ref().map(|manifest| &manifest.cluster);
         let given_up = self.latest(facts.strangers.iter().chain(in_store), member.cluster);
         self.check_none_is_later(given_up)?;
-        let survivors = member.servers.iter();
-        let survivors = survivors
-            .map(|server| (server.raft_id, server.position))
-            .collect();
         let continues = match choice.source {
             // As in an unattended restore, a reverted disk does not win by its later elections.
             Source::Newest => facts.newest_of(member.cluster).is_none_or(|newest| {
                 !newest.position.outranks(best.position) && !best.position.lacks(newest.committed())
             }),
-            Source::Own => true,
+            Source::Own | Source::Side(_) => true,
             Source::Backup(_) | Source::File | Source::Empty => false,
         };
         if !continues {
             let lost = given_up.into_iter().chain([member.cluster]);
-            return self.without_disks(lost.collect(), survivors);
+            return self.without_disks(lost.collect(), positions(member));
         }
+        self.continue_from_disk(member, given_up)
+    }
+
+    fn best_survivor(member: &Member) -> Result<&Survivor, Obstacle> {
+        let cannot_hold = Obstacle::CannotHold(member.unasked.clone());
+        require(member.unasked.is_empty(), cannot_hold)?;
+        // A server that was only being added has no log to continue.
+        member.best().ok_or(Obstacle::NoData)
+    }
+
+    /// Plans a successor with the best survivor's data, which also replaces the `other` cluster.
+    fn continue_from_disk(
+        &self,
+        member: &Member,
+        other: Option<ClusterId>,
+    ) -> Result<Plan, Obstacle> {
+        Self::best_survivor(member)?;
+        // A majority that is held leaves no servers that could serve, unless it is a copy.
+        if !member.has_quorum() || member.is_fenced || member.has_moved {
+            self.check_leader_can_object()?;
+        }
+        self.check_old_cluster()?;
+        let is_chosen = matches!(self.choice.source, Source::Own | Source::Side(_))
+            || other.is_some() && self.choice.cluster == other;
         Ok(Plan::Succeed {
             succession: Succession {
-                others: given_up.into_iter().collect(),
+                others: other.into_iter().collect(),
                 ..Succession::new(member.cluster, Data::Disk)
             },
-            survivors,
+            survivors: positions(member),
             backup: None,
+            given_up: other.filter(|_| is_chosen),
         })
     }
 
@@ -341,7 +331,7 @@ impl Planner<'_> {
                 require(manifest.rivals.is_empty(), Obstacle::SeveralHistories)?;
                 // The servers form no cluster in this store while they hold its clients.
                 require(choice.source != Source::File, Obstacle::BesideBackup)?;
-                self.check_machines()?;
+                self.check_old_cluster()?;
                 lost.remove(&manifest.cluster);
                 Succession {
                     others: lost,
@@ -358,6 +348,7 @@ impl Planner<'_> {
             succession,
             survivors,
             backup,
+            given_up: None,
         })
     }
 
@@ -373,7 +364,7 @@ impl Planner<'_> {
             Source::Newest if is_clear => None,
             Source::Newest => return Err(Obstacle::SeveralHistories),
             Source::File | Source::Empty => return Err(Obstacle::BesideBackup),
-            Source::Own => return Err(Obstacle::UnfitSource),
+            Source::Own | Source::Side(_) => return Err(Obstacle::UnfitSource),
         };
         require(
             chosen.is_none() || manifest.knows(name.cluster),
@@ -390,7 +381,7 @@ impl Planner<'_> {
         later.retain(|cluster| manifest.is_outdated_by(*cluster));
         self.check_none_is_later(later.first().copied())?;
         if !is_of_rival {
-            self.check_machines()?;
+            self.check_old_cluster()?;
         }
         let purpose = self.choice.purpose;
         require(
@@ -405,7 +396,7 @@ impl Planner<'_> {
         })
     }
 
-    /// Lets a cluster go on that was replaced, or whose disks have moved.
+    /// Lets a cluster go on whose disks have moved.
     fn go_on(&self, member: &Member) -> Result<Plan, Obstacle> {
         self.check_store()?;
         let newest = self.facts.newest.zip(member.best());
@@ -413,7 +404,7 @@ impl Planner<'_> {
             (Source::Newest, Some((newest, best))) if best.position.lacks(newest.committed()) => {
                 return Err(Obstacle::Behind(newest.name));
             }
-            (Source::Newest | Source::Own, _) => self.check_machines()?,
+            (Source::Newest | Source::Own, _) => self.check_old_cluster()?,
             _ => return Err(Obstacle::UnfitSource),
         }
         let in_store = self.facts.manifest.as_ref();
@@ -447,7 +438,7 @@ impl Planner<'_> {
         let takes_store =
             |manifest: &Manifest| manifest.cluster != own && lost.contains(&manifest.cluster);
         if facts.manifest.as_ref().is_some_and(takes_store) {
-            self.check_machines()?;
+            self.check_old_cluster()?;
         }
         // Clients must not meet an empty cluster unless the operator has asked for one.
         let data = match (choice.source, member.has_data || lost.contains(&own)) {
@@ -456,6 +447,11 @@ impl Planner<'_> {
             (Source::File, false) => Data::File,
             _ => return Err(Obstacle::UnfitSource),
         };
+        // A later cluster names this one as replaced, so only a new id can outrank it.
+        let later = self.latest(lost.difference(&facts.held), own);
+        if data == Data::Disk && later.is_some_and(|later| later.succeeds(own)) {
+            return self.continue_from_disk(member, later);
+        }
         Succession::of_all(lost, data).map(Plan::of)
     }
 
@@ -464,7 +460,7 @@ impl Planner<'_> {
             Source::File => Ok(Data::File),
             Source::Empty => Ok(Data::Empty),
             Source::Newest => Err(Obstacle::NoData),
-            Source::Own | Source::Backup(_) => Err(Obstacle::UnfitSource),
+            Source::Own | Source::Side(_) | Source::Backup(_) => Err(Obstacle::UnfitSource),
         }
     }
 
@@ -473,12 +469,26 @@ impl Planner<'_> {
         error.map_or(Ok(()), |error| Err(Obstacle::StoreUnreadable(error)))
     }
 
-    fn check_machines(&self) -> Result<(), Obstacle> {
-        let existing = &self.facts.existing_machines;
+    fn check_leader_can_object(&self) -> Result<(), Obstacle> {
+        let is_reachable = self.facts.store_error.is_none();
         require(
-            existing.is_empty() || self.choice.is_forced,
-            Obstacle::MachinesExist(existing.clone()),
+            is_reachable || self.choice.is_forced,
+            Obstacle::CannotChallenge,
         )
+    }
+
+    /// Fails on a sign that the old cluster may come back, or is somebody else's. `-force` overrules both.
+    fn check_old_cluster(&self) -> Result<(), Obstacle> {
+        let Self { facts, choice } = self;
+        if choice.is_forced {
+            return Ok(());
+        }
+        if let CloudAnswer::Exist(machines) = &facts.cloud {
+            return Err(Obstacle::MachinesExist(machines.clone()));
+        }
+        // The servers of a drill have their own `retry_join`, and a copy needs a flag anyway.
+        let is_copy = facts.manifest.as_ref().is_some_and(|found| found.is_copy);
+        require(!facts.has_other_sources || is_copy, Obstacle::OtherSources)
     }
 
     fn check_none_is_later(&self, later: Option<ClusterId>) -> Result<(), Obstacle> {
@@ -500,5 +510,15 @@ impl Planner<'_> {
     }
 }
 
-#[cfg(test)]
-mod tests;
+/// The survivors with the data that the operator agrees to. A cluster with a leader goes on writing, so
+/// its positions are left out.
+fn positions(member: &Member) -> BTreeMap<RaftId, Position> {
+    let agreed = |server: &Survivor| {
+        if member.has_quorum() {
+            (server.raft_id, Position::default())
+        } else {
+            (server.raft_id, server.position)
+        }
+    };
+    member.servers.iter().map(agreed).collect()
+}

@@ -120,6 +120,7 @@ fn observed(mut present: Vec<Server>, member: Option<Member>, manifest: Manifest
         addresses: serving().addresses.unwrap(),
         held: [].into(),
         released: [].into(),
+        given_up: [].into(),
         heard: [].into(),
         proven: [].into(),
         knew_of_backup: true,

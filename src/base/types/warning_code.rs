@@ -143,13 +143,13 @@ codes! {
     "Backups" {
         BackupFailed, "backup-failed", While, "A [backup](backups.md) cannot be stored or verified. Repair the store, the permissions or the `backup` block.";
         BackupsNotPruned, "backups-not-pruned", While, "Old backups cannot be deleted. Allow that, or set `backup.retain` to 0.";
-        BackupsForked, "backups-forked", While, "The servers' disks were reverted, or a copy of them has used the backup store. [Choose the data to keep](backups.md#after-a-revert-or-a-copy).";
         BackupRestored, "backup-restored", For(WEEK), "The servers restored a backup, or somebody ran `snapshot restore`, so later writes may be lost. Repeat the later revocations of tokens and nodes. Every server warns, until you run `quorate operator raft acknowledge-loss`.";
         WritesLost, "writes-lost", For(WEEK), "The cluster has lost acknowledged writes after the [revert of a server](servers.md#revert-a-server), or may have lost some in a [recovery](recovery.md#after-a-recovery). Repeat the revocations of tokens and nodes that were made shortly before. Every server warns, until you run `quorate operator raft acknowledge-loss`.";
+        BackupsForked, "backups-forked", While, "The servers' disks were reverted, or a copy or a recovery of this cluster has used the backup store beside it. [Choose the data to keep](backups.md#after-a-revert-or-a-copy).";
         ClientsOnConsul, "clients-on-consul", While, "Clients from Consul's snapshot have not joined yet. [Switch them](migration.md#clients-that-are-late) within 30 minutes of the restore.";
-        RestoreWaiting, "restore-waiting", While, "A server waits to restore a backup, or does not serve because its disk has moved or its cluster was replaced.";
+        RestoreWaiting, "restore-waiting", While, "A server waits to restore a backup or to check a recovery, or does not serve because its disk has moved or its cluster was replaced.";
         RestoreNeedsOperator, "restore-needs-operator", While, "If all servers were lost, their replacements could not restore a backup without your command.";
-        ClusterReplaced, "cluster-replaced", While, "Another cluster has replaced this one, so both may be accepting writes. Stop one of them, whose own writes are then lost.";
+        ClusterReplaced, "cluster-replaced", While, "Another cluster has replaced this one. A server without a leader then does not vote, and with a leader both clusters may be accepting writes. [Choose the side to keep](recovery.md#both-sides-have-taken-writes).";
         ClientsHeld, "clients-held", While, "The old clients stay out until a snapshot file is restored. Finish the [recovery](recovery.md).";
     }
     "Datacenters" {

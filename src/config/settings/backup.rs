@@ -37,7 +37,7 @@ settings! {
 
     /// New servers restore the newest backup once the cloud confirms that the old servers are gone,
     /// or an operator does. With false they always wait for the operator. With true, survivors
-    /// without a quorum also take part, and moved disks and replaced clusters stop serving.
+    /// without a quorum also take part, and disks that have moved wait before they serve.
     "backup.restore_at_bootstrap" => backup.restore_at_bootstrap,
         needs(&[SERVER, CLOUD_FOR_RESTORE]);
 

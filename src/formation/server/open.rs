@@ -130,6 +130,8 @@ impl OpenServer {
             multiplier: config.raft_multiplier.into(),
             snapshot_threshold: config.raft_snapshot_threshold,
             trailing_logs: config.raft_trailing_logs,
+            // A member's cluster may have been recovered elsewhere since its last run.
+            checks_first_vote: ledger_store.ledger().cluster().is_some(),
         };
         let storage = startup.dir.location().cloned();
         let host = Arc::clone(&startup.host);

@@ -230,6 +230,10 @@ fn state() -> State {
 }
 
 impl backups::Recovery for FakeNode {
+    fn cancel_stored_plan(&self) -> Pending<'_, bool> {
+        ready(Ok(false)).boxed()
+    }
+
     fn stored_backups(&self) -> Pending<'_, Vec<backups::StoredBackup>> {
         ready(Err(NodeError::NoLeader)).boxed()
     }

@@ -65,11 +65,17 @@ pub(crate) async fn abandon_founding(context: Context, request: ApiRequest) -> H
     Reply::json(&request.params, &context.node.abandon_founding().await?)
 }
 
-/// GET plans a recovery. PUT carries out the plan whose digest is in `?apply`.
+/// GET plans a recovery. PUT carries out the plan whose digest is in `?apply`, or with `?cancel` drops
+/// the plan that was stored while the server was stopped.
 pub(crate) async fn recover(context: Context, request: ApiRequest) -> HandlerResult {
     let params = &request.params;
     let source = match params.value("from") {
-        None => Source::Newest,
+        None => match params.value("keep").map(str::parse) {
+            Some(side) => {
+                Source::Side(side.map_err(|_malformed| Refusal::bad("?keep is no cluster id"))?)
+            }
+            None => Source::Newest,
+        },
         Some("own") => Source::Own,
         Some("file") => Source::File,
         Some("empty") => Source::Empty,
@@ -99,6 +105,10 @@ pub(crate) async fn recover(context: Context, request: ApiRequest) -> HandlerRes
                 "a recovery is applied only through the server's socket; run the command there as \
                  root, without -http-addr",
             ));
+        }
+        if params.has("cancel") {
+            let was_stored = context.node.recovery().cancel_stored_plan().await?;
+            return Reply::json(params, &was_stored);
         }
         digest = Some(params.value("apply").unwrap_or_default().to_owned());
     }

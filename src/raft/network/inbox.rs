@@ -20,6 +20,7 @@ use super::super::error::HandleError;
 use super::super::machine::Machine;
 use super::super::snapshot::{self, SnapshotStore};
 use super::super::type_config::{LogId, Snapshot, SnapshotData, TypeConfig, Vote, index_and_term};
+use super::super::vote_gate::VoteGate;
 use super::Connector;
 use super::assembly::{Assembly, Progress};
 use super::message::{AppendReply, Candidacy, Envelope, Piece, Reply, Request, decode, encode};
@@ -42,6 +43,7 @@ pub(crate) struct Inbox {
     leader_lacks_quorum: AtomicBool,
     /// The earliest time at which this node may vote after a restart.
     votes_from: Instant,
+    pub(crate) vote_gate: VoteGate,
     /// The newest leader whose message has arrived. Receivers wake only when the term changes.
     newest: watch::Sender<Option<Newest>>,
     /// Whether a leader lacks an entry that this node has committed. It then follows none any more.
@@ -62,6 +64,7 @@ impl Inbox {
         raft: openraft::Raft<TypeConfig, Machine>,
         connector: &Connector,
         votes_from: Instant,
+        vote_gate: VoteGate,
     ) -> Self {
         Self {
             own: connector.local_id,
@@ -72,6 +75,7 @@ impl Inbox {
             newest: watch::Sender::new(None),
             is_contradicted: watch::Sender::new(false),
             votes_from,
+            vote_gate,
             assembly: Arc::default(),
             last_contact: Mutex::new(None),
             last_quorum_contact: Mutex::new(None),
@@ -181,8 +185,7 @@ impl Inbox {
     }
 
     async fn handle_vote(&self, candidacy: Candidacy) -> Result<Reply, HandleError> {
-        self.await_vote(candidacy).await;
-        if self.would_lose_entries(candidacy) {
+        if !self.may_vote_for(candidacy).await {
             return Ok(self.refusal());
         }
         let own = if candidacy.leadership_transfer {
@@ -203,14 +206,20 @@ impl Inbox {
         if self.disks.delays_election() {
             return Ok(self.refusal());
         }
-        self.await_vote(candidacy).await;
-        if self.would_lose_entries(candidacy) {
+        if !self.may_vote_for(candidacy).await {
             return Ok(self.refusal());
         }
         let answer = self.raft.pre_vote(candidacy.into_request(None)).await;
         answer
             .map(Reply::Vote)
             .map_err(|error| HandleError::stopped(&error))
+    }
+
+    /// Whether openraft may answer this candidate. Waits until this node may vote at all.
+    async fn may_vote_for(&self, candidacy: Candidacy) -> bool {
+        self.await_vote(candidacy).await;
+        let is_allowed = self.vote_gate.may_vote(self.last_quorum_contact()).await;
+        is_allowed && !self.would_lose_entries(candidacy)
     }
 
     /// Delays a vote request if this node has just restarted. The previous leader may still be

@@ -74,8 +74,8 @@ async fn recovered_single_server_keeps_all_writes() {
     stopped(&cluster, 15).await;
     let dir = cluster.dir(id(2)).unwrap();
     let before = offline::look(&Location::real(&dir), id(2)).unwrap();
-    offline::write_snapshot(&dir, id(2), &alone(2), Upto::Last, 1).unwrap();
-    offline::drop_covered(&dir, id(2)).unwrap();
+    offline::write_snapshot(&Location::real(&dir), id(2), &alone(2), Upto::Last, 1).unwrap();
+    offline::drop_covered(&Location::real(&dir), id(2)).unwrap();
     let after = offline::look(&Location::real(&dir), id(2)).unwrap();
     assert_eq!(after.voters(), [id(2)].into());
     assert_eq!((after.term, after.last), (before.term, before.last));
@@ -120,8 +120,8 @@ async fn lock_delay_of_a_recovery_runs_once() {
     }
     cluster.stop(node).await;
     let dir = cluster.dir(id(1)).unwrap();
-    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last, 1).unwrap();
-    offline::drop_covered(&dir, id(1)).unwrap();
+    offline::write_snapshot(&Location::real(&dir), id(1), &alone(1), Upto::Last, 1).unwrap();
+    offline::drop_covered(&Location::real(&dir), id(1)).unwrap();
     let recovered = offline::look(&Location::real(&dir), id(1)).unwrap();
 
     let node = cluster.start(id(1)).await;
@@ -141,11 +141,11 @@ async fn recovery_steps_are_idempotent() {
     stopped(&cluster, 5).await;
     let dir = cluster.dir(id(3)).unwrap();
     for upto in [Upto::Committed, Upto::Last] {
-        offline::write_snapshot(&dir, id(3), &alone(3), upto, 1).unwrap();
-        offline::write_snapshot(&dir, id(3), &alone(3), upto, 1).unwrap();
-        offline::drop_covered(&dir, id(3)).unwrap();
-        offline::write_snapshot(&dir, id(3), &alone(3), upto, 1).unwrap();
-        offline::drop_covered(&dir, id(3)).unwrap();
+        offline::write_snapshot(&Location::real(&dir), id(3), &alone(3), upto, 1).unwrap();
+        offline::write_snapshot(&Location::real(&dir), id(3), &alone(3), upto, 1).unwrap();
+        offline::drop_covered(&Location::real(&dir), id(3)).unwrap();
+        offline::write_snapshot(&Location::real(&dir), id(3), &alone(3), upto, 1).unwrap();
+        offline::drop_covered(&Location::real(&dir), id(3)).unwrap();
     }
     let last = cluster.start(id(3)).await;
     let last = leader(&[last]).await;
@@ -160,8 +160,8 @@ async fn uncommitted_entries_can_stay_in_log() {
     stopped(&cluster, 5).await;
     let dir = cluster.dir(id(1)).unwrap();
     let before = offline::look(&Location::real(&dir), id(1)).unwrap();
-    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Committed, 1).unwrap();
-    offline::drop_covered(&dir, id(1)).unwrap();
+    offline::write_snapshot(&Location::real(&dir), id(1), &alone(1), Upto::Committed, 1).unwrap();
+    offline::drop_covered(&Location::real(&dir), id(1)).unwrap();
     let after = offline::look(&Location::real(&dir), id(1)).unwrap();
     assert_eq!(after.last, before.last);
     assert_eq!(after.snapshot.map(|(index, _)| index), before.committed);
@@ -199,8 +199,8 @@ async fn torn_tail_is_reported_and_kept() {
 
     // A torn tail does not prevent recovery from the rest of the log.
     std::fs::write(path, &unfinished).unwrap();
-    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last, 1).unwrap();
-    offline::drop_covered(&dir, id(1)).unwrap();
+    offline::write_snapshot(&Location::real(&dir), id(1), &alone(1), Upto::Last, 1).unwrap();
+    offline::drop_covered(&Location::real(&dir), id(1)).unwrap();
     let last = cluster.start(id(1)).await;
     let last = leader(&[last]).await;
     assert!(get(&last, "k4").is_some());
@@ -214,10 +214,17 @@ async fn data_of_another_node_and_no_data_are_refused() {
     let foreign = offline::look(&Location::real(&dir), id(9)).unwrap_err();
     assert!(matches!(foreign, OfflineError::Foreign { .. }), "{foreign}");
     let empty = tempfile::tempdir().unwrap();
-    let nothing = offline::write_snapshot(empty.path(), id(1), &alone(1), Upto::Last, 1);
+    let nothing = offline::write_snapshot(
+        &Location::real(empty.path()),
+        id(1),
+        &alone(1),
+        Upto::Last,
+        1,
+    );
     let nothing = nothing.unwrap_err();
     assert!(matches!(nothing, OfflineError::Nothing { .. }), "{nothing}");
-    let none = offline::write_snapshot(&dir, id(1), &[], Upto::Last, 1).unwrap_err();
+    let none =
+        offline::write_snapshot(&Location::real(&dir), id(1), &[], Upto::Last, 1).unwrap_err();
     assert!(matches!(none, OfflineError::NoVoter), "{none}");
 }
 
@@ -226,10 +233,11 @@ async fn purged_log_without_its_snapshot_directory_is_refused() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 1).await;
     let dir = cluster.dir(id(1)).unwrap();
-    offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last, 1).unwrap();
-    offline::drop_covered(&dir, id(1)).unwrap();
+    offline::write_snapshot(&Location::real(&dir), id(1), &alone(1), Upto::Last, 1).unwrap();
+    offline::drop_covered(&Location::real(&dir), id(1)).unwrap();
     std::fs::remove_dir_all(dir.join("raft/snapshots")).unwrap();
-    let error = offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last, 1).unwrap_err();
+    let error = offline::write_snapshot(&Location::real(&dir), id(1), &alone(1), Upto::Last, 1)
+        .unwrap_err();
     assert!(
         matches!(error, OfflineError::Snapshot(SnapshotError::Gap { .. })),
         "{error}"

@@ -122,6 +122,8 @@ async fn kill_leader(cluster: &Cluster, reverted: bool) -> Failover {
     cluster.net.cut(id(1), id(3));
     if reverted {
         put(&nodes[0], "late").await;
+        // The log's writer works while the acknowledgement is on its way to the caller.
+        tokio::time::sleep(Duration::from_millis(1)).await;
     } else {
         cluster.net.cut(id(1), id(2));
         timeout(Duration::from_millis(50), put(&nodes[0], "late"))
@@ -129,6 +131,8 @@ async fn kill_leader(cluster: &Cluster, reverted: bool) -> Failover {
             .unwrap_err();
     }
     copy_log(&first, &killed);
+    // A stop hands leadership over, and the second node would then pass the write on.
+    cluster.net.isolate(id(3), &[id(1), id(2)]);
     cluster.stop(nodes.remove(0)).await;
     cluster.stop(nodes.remove(0)).await;
     cluster.net.heal();

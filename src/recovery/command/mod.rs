@@ -1,30 +1,40 @@
 //! `operator raft recover` on a running server (ADR 84): collects the facts, shows the plan, and
 //! carries it out.
 //!
-//! The operator's word stands in for the cloud's proof that the old machines are gone. From there on
-//! the store's driver does what it does unattended, and a leader can still object.
+//! The operator's word stands in for the cloud's proof that the old machines are gone. It never stands
+//! in for the old leader's silence: a leader that reaches the store can always object.
 
+#[cfg(test)]
+#[path = "cases/tests.rs"]
+mod cases;
+mod challenge;
 pub(crate) mod empty;
+mod quorum;
+mod sides;
 mod store;
+mod stored;
 mod survey;
 mod survivor;
 mod words;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::NodeError;
 use quorate_api::backups::RecoveryReport;
 use quorate_autojoin::bootstrap::Predecessors;
-use quorate_backup::recovery::{Choice, Data, Member, Plan, Succession, has_caught_up, plan};
+use quorate_backup::recovery::{Choice, Data, Plan, Succession, has_caught_up, plan};
 use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, chain};
 use quorate_cluster::End;
 use quorate_server::protocol::{SurvivorStep, call};
+use quorate_state::losses::LossCause;
 use tokio::time::{Instant, sleep};
 
 use self::empty::EmptyStart;
-use self::survey::{Recipient, Survey};
+use self::quorum::Agreement;
+use self::survey::Survey;
 use crate::disk::{SUCCESSION, former};
 use crate::server::ServerRecovery;
 use crate::succession::{SHARE_INTERVAL, TIMEOUT};
@@ -57,7 +67,7 @@ impl ServerRecovery {
         let start = EmptyStart::of(&plan, &survey.facts, choice);
         let applying = Box::pin(self.apply(&plan, &survey, choice));
         Box::pin(self.with_empty_start(start, applying)).await?;
-        report.lines = vec![words::outcome(&plan, &survey)];
+        report.lines = words::outcome(&plan, &survey);
         Ok(report)
     }
 
@@ -81,7 +91,8 @@ impl ServerRecovery {
             Plan::ChangeBackup(name) => self.change_backup(*name).await,
             Plan::Release => self.tell_all(survey, SurvivorStep::Release).await,
             Plan::TakeBack(folder) => self.take_back(folder.clone()).await,
-            Plan::Rejoin(_) => self.give_up(survey).await,
+            Plan::GiveUp(other) => Box::pin(self.give_up_side(*other)).await,
+            Plan::Rejoin { is_chosen, .. } => self.rejoin(survey, *is_chosen).await,
             Plan::Succeed {
                 succession,
                 survivors,
@@ -92,31 +103,39 @@ impl ServerRecovery {
                 }
                 Box::pin(self.carry_out(succession)).await
             }
-            Plan::Succeed { succession, .. } => {
-                Box::pin(self.hold_survivors(plan, survey, choice)).await?;
-                self.replace_quorum(succession, survey).await
+            Plan::Succeed { .. } => {
+                let agreed = Agreement {
+                    plan,
+                    survey,
+                    is_forced: choice.is_forced,
+                    plan_again: &|facts| self::plan(facts, choice).ok(),
+                };
+                Ok(Box::pin(self.replace_quorum(&agreed)).await?)
             }
         }
     }
 
-    /// Goes on once the survivors are held.
-    async fn replace_quorum(
-        &self,
-        succession: &Succession,
-        survey: &Survey,
-    ) -> Result<(), NodeError> {
-        match survey.best_first().first() {
-            // The others rejoin once they meet its cluster, also if this server fails now.
-            Some(best) if succession.data == Data::Disk => {
-                let step = SurvivorStep::Continue(succession.others.first().copied());
-                self.tell(*best, step).await
-            }
-            _ => {
-                // Until its restart this server has the old cluster, and would take the record for done.
-                self.remember(succession, false).await?;
-                self.give_up(survey).await
-            }
+    /// Records the operator's choice against the `other` side. Its servers and clients then follow by
+    /// themselves, and the leader takes the store over.
+    async fn give_up_side(&self, other: ClusterId) -> Result<(), NodeError> {
+        self.skip_indexes(&Succession::new(other, Data::Disk))
+            .await?;
+        self.record_predecessors([other].into(), true).await?;
+        let recorded = self.record_loss(LossCause::GivenUp { cluster: other });
+        recorded.await.map_err(failed)?;
+        if let Some(own) = self.cluster.membership.cluster() {
+            Box::pin(self.ask_to_yield(other, own)).await;
         }
+        Ok(())
+    }
+
+    /// If the successor `is_chosen`, this server takes that choice along, for the servers that return later.
+    async fn rejoin(&self, survey: &Survey, is_chosen: bool) -> Result<(), NodeError> {
+        if let Some(cluster) = self.cluster.membership.cluster().filter(|_| is_chosen) {
+            let recorded = self.record_loss(LossCause::GivenUp { cluster });
+            recorded.await.map_err(failed)?;
+        }
+        self.give_up(survey).await
     }
 
     async fn take_back(&self, folder: String) -> Result<(), NodeError> {
@@ -126,63 +145,6 @@ impl ServerRecovery {
         stored.await.map_err(failed)?;
         self.cluster.tasks.end_agent(End::Restart);
         Ok(())
-    }
-
-    /// Takes all survivors out of raft, and then looks again. From then on no server that returns can
-    /// make a quorum with them, and their logs cannot change.
-    async fn hold_survivors(
-        &self,
-        agreed: &Plan,
-        survey: &Survey,
-        choice: Choice,
-    ) -> Result<(), NodeError> {
-        let mut held = self.tell_all(survey, SurvivorStep::Hold).await;
-        if held.is_ok() && plan(&Box::pin(self.survey()).await.facts, choice).as_ref() != Ok(agreed)
-        {
-            held = invalid(FACTS_CHANGED);
-        }
-        // An earlier command may have continued from a survivor that does not answer now.
-        let was_held = survey.facts.member.as_ref().is_some_and(Member::is_held);
-        if held.is_err() && !was_held {
-            self.tell_all(survey, SurvivorStep::Release).await?;
-        }
-        held
-    }
-
-    /// Begins with the best survivor, and stops at the first failure. So no other one is released if
-    /// a second command has continued from the best.
-    async fn tell_all(&self, survey: &Survey, step: SurvivorStep) -> Result<(), NodeError> {
-        for server in survey.best_first() {
-            self.tell(server, step).await?;
-        }
-        Ok(())
-    }
-
-    /// This server comes last, because it restarts.
-    async fn give_up(&self, survey: &Survey) -> Result<(), NodeError> {
-        let own = self.raft.status().id;
-        let mut servers = survey.best_first();
-        servers.sort_by_key(|(server, _)| *server == own);
-        for server in servers {
-            self.tell(server, SurvivorStep::GiveUp).await?;
-        }
-        Ok(())
-    }
-
-    async fn tell(&self, (to, addr): Recipient, step: SurvivorStep) -> Result<(), NodeError> {
-        let addr = match addr {
-            Some(addr) if to != self.raft.status().id => addr,
-            _ => return self.take_survivor_step(to, step).await,
-        };
-        let pool = self.cluster.router.pool();
-        let told = call::survivor_step(to, step).send(pool, addr, survey::ANSWER_TIMEOUT);
-        told.await.map_err(|error| {
-            NodeError::Failed(format!(
-                "the server at {addr} has not confirmed its step: {}. Run the command again without \
-                 --apply to see what is left to do",
-                chain(&error)
-            ))
-        })
     }
 
     /// Lets the cluster go on above the indexes that its future clients have seen. They have seen higher
@@ -250,8 +212,8 @@ impl ServerRecovery {
                 }
                 succession.data = Data::Disk;
             }
-            // The disk may be a copy, so a cloud that can be asked decides about the store.
-            (Data::Disk, Some(_)) if !config.cloud.enabled && config.backup.has_store() => {
+            // A forced recovery has not asked the old leader yet.
+            (Data::Disk, Some(_)) if config.backup.has_store() => {
                 if self.raft.status().leader.is_none() {
                     return Ok(false);
                 }
@@ -284,7 +246,15 @@ impl ServerRecovery {
         }
         let mut lost = succession.others.clone();
         lost.extend((!awaits_store).then_some(succession.old));
-        let clients_follow = succession.data != Data::File;
+        Box::pin(self.record_predecessors(lost, succession.data != Data::File)).await
+    }
+
+    async fn record_predecessors(
+        &self,
+        lost: BTreeSet<ClusterId>,
+        clients_follow: bool,
+    ) -> Result<(), NodeError> {
+        let membership = &self.cluster.membership;
         let record = Predecessors::of_all(lost.iter().copied(), clients_follow);
         let merged = membership.predecessors().merged(&record);
         if !lost.iter().all(|old: &ClusterId| merged.names(*old)) {

@@ -6,6 +6,7 @@ use quorate_api::NodeError;
 use quorate_backup::bucket::{Bucket, BucketError};
 use quorate_backup::recovery::{Data, Plan, Succession};
 use quorate_backup::{Backup, Manifest, Name, Order, SuccessorRecord};
+use quorate_base::log::warn;
 use quorate_base::types::{ClusterId, Warning};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -34,8 +35,7 @@ impl ServerRecovery {
             let manifest = bucket.manifest().await?;
             Ok(Some((bucket, manifest)))
         };
-        let read = timeout(STORE_TIMEOUT, Box::pin(reading)).await;
-        read.unwrap_or_else(|_elapsed| Err(BucketError::store("the store does not answer")))
+        in_time(reading).await
     }
 
     /// Fails if the plan needs a backup that cannot be read.
@@ -84,6 +84,22 @@ impl ServerRecovery {
         bucket.change_manifest(own, choose).await.map_err(failed)
     }
 
+    /// Stops the side that the operator has given up, if it uses the store of `own`. The next leader would
+    /// do that too, but only after it has taken the store over.
+    pub(super) async fn stop_rival(&self, own: ClusterId, given_up: ClusterId) {
+        let Ok(Some((bucket, Some(_)))) = self.open_store().await else {
+            return;
+        };
+        let stop = |manifest: &mut Manifest| {
+            if manifest.cluster == own {
+                manifest.replace_rivals(&[given_up].into());
+            }
+        };
+        if let Err(error) = in_time(bucket.change_manifest(own, stop)).await {
+            warn!(target: "agent.backup", %error, "cannot record the choice in the bucket, will retry");
+        }
+    }
+
     /// Takes the store from the succession's old cluster, if that has a claim to it.
     pub(super) async fn settle_store(&self, succession: &Succession) -> Result<(), NodeError> {
         let old = succession.old;
@@ -100,9 +116,14 @@ impl ServerRecovery {
             && !manifest.has_replaced(manifest.cluster, &given_to)
             && !self.backups.may_be_replaced();
         let is_decided = manifest.is_lost() && self.cluster.membership.predecessors().names(old);
+        let is_declared_here = manifest
+            .declared_by()
+            .is_some_and(|server| self.raft.status().peer(server.raft_id).is_some());
         let backup = match succession.data {
             Data::File => return Ok(()),
             Data::Backup(None) if is_decided => return Ok(()),
+            // The leader names this cluster as the successor.
+            Data::Disk if is_declared_here => return Ok(()),
             Data::Backup(chosen) => chosen.map(Backup::named),
             _ if is_undisputed => {
                 return end_conflict(&bucket, &manifest, old).await.map_err(failed);
@@ -173,4 +194,12 @@ async fn challenge(bucket: &Bucket, manifest: &Manifest, order: Order) -> Result
         }
     }
     Ok(())
+}
+
+/// Fails instead of waiting for a store that hangs.
+pub(super) async fn in_time<T>(
+    request: impl Future<Output = Result<T, BucketError>>,
+) -> Result<T, BucketError> {
+    let answer = timeout(STORE_TIMEOUT, Box::pin(request)).await;
+    answer.unwrap_or_else(|_elapsed| Err(BucketError::store("the store does not answer")))
 }

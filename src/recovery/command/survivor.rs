@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use quorate_api::NodeError;
 use quorate_autojoin::bootstrap::Predecessors;
 use quorate_backup::recovery::{Continuation, Survivor};
@@ -12,28 +11,33 @@ use quorate_base::types::{ClusterId, RaftId, Warning, WarningCode};
 use quorate_cluster::End;
 use quorate_cluster::membership::cluster_id::store_predecessors;
 use quorate_formation::server::identity::HandedOver;
-use quorate_raft::Raft;
-use quorate_server::protocol::{SurvivorStep, call, cluster_version};
+use quorate_server::protocol::{SurvivorStep, cluster_version};
+use quorate_state::losses::LossCause;
 use quorate_state::{Command, RestoreStep};
 
-use super::survey::{Contact, contacts, met, successor};
 use super::{failed, invalid};
 use crate::backups::upload::position;
 use crate::disk::{CONTINUATION, Intent};
 use crate::restore::role::last_state;
 use crate::server::ServerRecovery;
-use crate::succession::TIMEOUT;
+use crate::succession::remember_first;
+
+/// Name of the record of the cluster that a held server must not take for its survivors' successor.
+pub(super) const HELD_AGAINST: &str = "held-against";
 
 impl ServerRecovery {
     /// `None` unless this server has a cluster.
     pub(crate) async fn describe_data(&self) -> Option<Survivor> {
         let raft = &self.raft;
         let cluster_id = self.cluster.membership.cluster()?;
-        let state = match raft.status().leader {
-            Some(_) => raft.shared_state(),
-            None => Arc::new(last_state(&self.dir, raft).await),
-        };
         let is_held = self.bootstrap.is_held();
+        // Raft takes a moment to notice that a hold has cut it off from its leader.
+        let has_leader = raft.status().leader.is_some() && !is_held;
+        let state = if has_leader {
+            raft.shared_state()
+        } else {
+            Arc::new(last_state(&self.dir, raft).await)
+        };
         let continued = self.continuation().await;
         let status = raft.status();
         let voters = status.voters();
@@ -46,7 +50,7 @@ impl ServerRecovery {
                 .map(|voter| (voter.id, voter.peer.name.clone()))
                 .collect(),
             is_listed: status.peer(status.id).is_some(),
-            has_leader: status.leader.is_some(),
+            has_leader,
             is_held,
             continued,
         })
@@ -76,7 +80,11 @@ impl ServerRecovery {
             return invalid("this server is already continuing its cluster");
         }
         match step {
-            SurvivorStep::Hold => {
+            SurvivorStep::Hold | SurvivorStep::HoldAgainst(_) => {
+                if let SurvivorStep::HoldAgainst(other) = step {
+                    let stored = self.dir.work(move |dir| dir.store(HELD_AGAINST, &other));
+                    stored.await.map_err(failed)?;
+                }
                 ledger_store.set_held(true).await.map_err(failed)?;
                 self.warnings.set(WarningCode::RestoreWaiting, Some(held()));
             }
@@ -84,29 +92,10 @@ impl ServerRecovery {
                 ledger_store.set_held(false).await.map_err(failed)?;
                 self.warnings.set(WarningCode::RestoreWaiting, None);
             }
-            SurvivorStep::Continue(later) => {
-                let status = raft.status();
-                let may_continue = self.dir.path().is_some() && self.bootstrap.is_held();
-                let own = match status.peer(to) {
-                    Some(own) if may_continue => own,
-                    _ => return invalid("this server is not held, or has no data directory"),
-                };
-                let last = status.last_log.or(status.snapshot);
-                let mut intent = Intent::alone(cluster_id, to, own.peer.clone(), last);
-                if let Some(later) = later {
-                    intent.to = later.successor(rand::random());
-                }
-                if let Some(stores) = &self.stores {
-                    intent.to = stores.keys().sign_id(intent.to);
-                }
-                // In this order, the old cluster can never count as having replaced the later one.
-                let stored = self.dir.work(move |dir| {
-                    intent.store(dir)?;
-                    store_predecessors(dir, &Predecessors::of_all(later, true))
-                });
-                stored.await.map_err(failed)?;
-                warn!(target: "agent", cluster_id = %cluster_id, "restarting to continue the cluster from this server's data");
-                self.cluster.tasks.end_agent(End::Restart);
+            SurvivorStep::Continue(later) => self.continue_alone(cluster_id, later).await?,
+            SurvivorStep::RecordGivenUp(cluster) => {
+                let recorded = self.record_loss(LossCause::GivenUp { cluster });
+                recorded.await.map_err(failed)?;
             }
             SurvivorStep::GiveUp => self.give_up_data(cluster_id).await.map_err(failed)?,
             SurvivorStep::SkipIndexes(clusters) => {
@@ -120,54 +109,35 @@ impl ServerRecovery {
         Ok(())
     }
 
-    /// Lets a survivor join the cluster that has continued from another, if the operator has compared
-    /// the two, or if it has no write to lose.
-    pub(crate) async fn follow_successor(&self) -> Result<(), DataDirError> {
-        let raft = &self.raft;
-        let is_held = self.bootstrap.is_held();
-        let may_follow =
-            is_held || raft.status().leader.is_none() && !met(&self.cluster).is_empty();
-        if !may_follow {
-            return Ok(());
-        }
-        let Some(cluster_id) = self.cluster.membership.cluster() else {
-            return Ok(());
-        };
-        if is_held {
-            self.warnings.set(WarningCode::RestoreWaiting, Some(held()));
-        }
-        let contacts = contacts(&self.cluster, raft).await;
-        if let Some(next) = successor(cluster_id, &contacts)
-            && (is_held || self.is_covered(raft, cluster_id, next, &contacts).await)
-        {
-            self.give_up_data(cluster_id).await?;
-        }
-        Ok(())
-    }
-
-    /// Whether `next` has all that this server has committed, and too few servers answer to commit more.
-    async fn is_covered(
+    /// Restarts as the only voter of a successor, which also replaces the `later` cluster.
+    async fn continue_alone(
         &self,
-        raft: &Raft,
-        own: ClusterId,
-        next: ClusterId,
-        contacts: &[Contact],
-    ) -> bool {
-        let of = |cluster_id| {
-            contacts
-                .iter()
-                .filter(move |server| server.offer.cluster == Some(cluster_id))
+        cluster_id: ClusterId,
+        later: Option<ClusterId>,
+    ) -> Result<(), NodeError> {
+        let status = self.raft.status();
+        let may_continue = self.dir.location().is_some() && self.bootstrap.is_held();
+        let own = match status.peer(status.id) {
+            Some(own) if may_continue => own,
+            _ => return invalid("this server is not held, or has no data directory"),
         };
-        let pool = self.cluster.router.pool().without_cluster();
-        let asked = of(next).map(|server| call::survivor().send(&pool, server.addr, TIMEOUT));
-        let answers = join_all(asked.collect::<Vec<_>>()).await;
-        let mut continued = answers
-            .iter()
-            .flatten()
-            .filter_map(|server| server.continued);
-        let status = raft.status();
-        (of(own).count() + 1) * 2 <= status.voters().count()
-            && continued.any(|continued| continued.covers(own, status.last_log.or(status.snapshot)))
+        let last = status.last_log.or(status.snapshot);
+        let mut intent = Intent::alone(cluster_id, status.id, own.peer.clone(), last);
+        if let Some(later) = later {
+            intent.to = later.successor(rand::random());
+        }
+        if let Some(stores) = &self.stores {
+            intent.to = stores.keys().sign_id(intent.to);
+        }
+        // In this order, the old cluster can never count as having replaced the later one.
+        let stored = self.dir.work(move |dir| {
+            intent.store(dir)?;
+            store_predecessors(dir, &Predecessors::of_all(later, true))
+        });
+        stored.await.map_err(failed)?;
+        warn!(target: "agent", cluster_id = %cluster_id, "restarting to continue the cluster from this server's data");
+        self.cluster.tasks.end_agent(End::Restart);
+        Ok(())
     }
 
     /// Restarts as a new server. The start keeps the raft data in a folder.
@@ -177,16 +147,23 @@ impl ServerRecovery {
             cluster: cluster_id,
             raft_id,
         };
-        self.dir.work(move |dir| handed_over.store(dir)).await?;
+        // The successor's servers may be in no join list, as after a `join` by hand.
+        let homes = self.servers_of_successor(cluster_id).await;
+        let stored = self.dir.work(move |dir| {
+            remember_first(dir, homes)?;
+            handed_over.store(dir)
+        });
+        stored.await?;
         warn!(target: "agent", cluster_id = %cluster_id, "setting this server's data aside; restarting to join the successor");
         self.cluster.tasks.end_agent(End::Restart);
         Ok(())
     }
 }
 
-fn held() -> Warning {
+pub(super) fn held() -> Warning {
     Warning::new(
-        "a recovery keeps this server out of its cluster, until another survivor has continued",
-        "If this lasts, the recovery was interrupted. Run `quorate operator raft recover` here.",
+        "a recovery keeps this server out of its cluster, until a survivor has continued",
+        "With a bucket, that takes about half a minute. If this lasts, the recovery was interrupted. Run \
+         `quorate operator raft recover` here.",
     )
 }

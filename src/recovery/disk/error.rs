@@ -41,6 +41,16 @@ pub enum RecoverError {
     /// The server is the only voter.
     #[error("this server is the only voter already, so no quorum is lost; start it")]
     Alone,
+    /// The server cannot start with its data, so nothing can check that the old cluster is gone.
+    #[error(
+        "this server cannot start with its data, so it cannot check that the old cluster is gone. Recover \
+         another server if you can. If the others will never serve again, run `quorate operator raft \
+         recover -data-dir=PATH -force --apply` with its data directory"
+    )]
+    Unchecked,
+    /// The recovery cannot be cancelled any more.
+    #[error("the recovery has begun to change the data; start the server, so that it finishes")]
+    Begun,
     /// The raft log or a snapshot cannot be read or written.
     #[error(transparent)]
     Raft(#[from] OfflineError),

@@ -1,7 +1,8 @@
 //! The record of a recovery from a disk, and the steps that carry it out. Each step can be repeated,
 //! and the record is removed last, so a crash does no harm. The methods do blocking I/O.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use quorate_autojoin::bootstrap::{Ledger, Predecessors};
 use quorate_backup::recovery::{Continuation, Data, Succession};
@@ -14,12 +15,16 @@ use quorate_formation::bootstrap;
 use quorate_formation::server::removed;
 use quorate_raft::Peer;
 use quorate_raft::offline::{self, EntryId, StoredPeer, Upto};
+use quorate_state::losses::LossCause;
 use serde::{Deserialize, Serialize};
 
-use super::{CONTINUATION, RecoverError, SUCCESSION, backup, peers_json};
+use super::{
+    CONTINUATION, RecoverError, SUCCESSION, StoredPlan, backup, peers_json, pending_losses,
+    stored_plan,
+};
 
 /// Name of the record, which exists only while the recovery is unfinished.
-pub(super) const RECORD: &str = "recovery";
+const RECORD: &str = "recovery";
 
 /// What a server's next start does to its data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,42 +63,88 @@ impl Intent {
         dir.store(RECORD, self)
     }
 
-    /// Rewrites the data directory at `path`, in which raft must not be running.
-    ///
-    /// # Errors
-    /// See [`RecoverError`]; call this again then.
-    pub fn carry_out(&self, dir: &DataDir, path: &Path, now_ms: u64) -> Result<(), RecoverError> {
-        let no_cluster = || RecoverError::NoCluster { dir: path.into() };
+    pub(super) fn remove(dir: &DataDir) -> Result<(), DataDirError> {
+        dir.remove(RECORD)
+    }
+
+    /// The servers of the new configuration.
+    pub(crate) fn servers(&self) -> BTreeSet<RaftId> {
+        self.peers.iter().map(|server| server.id).collect()
+    }
+
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        self.peers.iter().map(|server| server.peer.rpc_addr)
+    }
+
+    /// Rewrites the data directory at `location`, in which raft must not be running. Call this again after
+    /// an error.
+    pub(super) fn carry_out(
+        &self,
+        dir: &DataDir,
+        location: &Location,
+        now_ms: u64,
+    ) -> Result<(), RecoverError> {
+        let no_cluster = || RecoverError::NoCluster {
+            dir: location.path().into(),
+        };
         let raft_id = dir.known_raft_id()?.ok_or_else(no_cluster)?;
-        backup::make(path, &self.backup)?;
+        backup::make(location, &self.backup)?;
         // The ledger comes first, because it makes the server refuse raft messages of the old cluster.
         let ledger: Ledger = dir.load(bootstrap::RECORD)?.unwrap_or_default();
         let ledger = ledger.recovered(self.to).ok_or_else(no_cluster)?;
         dir.store(bootstrap::RECORD, &ledger)?;
-        if self.from != self.to {
-            cluster_id::store_predecessors(dir, &Predecessors::of(self.from, true))?;
-            dir.store(SUCCESSION, &Succession::new(self.from, Data::Disk))?;
-            let last = offline::look(&Location::real(path), raft_id)?.last;
-            let continuation = Continuation {
-                from: self.from,
-                to: self.to,
-                // Several survivors still have to agree on the end of the log.
-                last: if self.upto == Upto::Last { last } else { None },
-                at_ms: now_ms,
-            };
-            dir.store(CONTINUATION, &continuation)?;
+        if self.from != self.to && !StoredPlan::is_drill(dir)? {
+            let last = offline::look(location, raft_id)?.last;
+            self.record_succession(dir, last, now_ms)?;
         }
         dir.store(cluster_id::RECORD, &self.to)?;
-        let lost_clusters = self.to.number().saturating_sub(self.from.number()).max(1);
-        offline::write_snapshot(path, raft_id, &self.peers, self.upto, lost_clusters)?;
-        offline::drop_covered(path, raft_id)?;
-        if self.is_from_file {
-            peers_json::remove(path)?;
-        }
+        offline::write_snapshot(
+            location,
+            raft_id,
+            &self.peers,
+            self.upto,
+            self.lost_clusters(),
+        )?;
+        offline::drop_covered(location, raft_id)?;
+        peers_json::remove(dir)?;
         // The operator has made this server a member again, and a new node id must not set its data aside.
         dir.remove(removed::RECORD)?;
         dir.store_raft_owner(raft_id, Owner::Next)?;
-        Ok(dir.remove(RECORD)?)
+        // A plan that outlasts a crash here names the old cluster, so the next start drops it.
+        Self::remove(dir)?;
+        Ok(dir.remove(stored_plan::RECORD)?)
+    }
+
+    fn record_succession(
+        &self,
+        dir: &DataDir,
+        last: Option<EntryId>,
+        now_ms: u64,
+    ) -> Result<(), DataDirError> {
+        let Self { from, to, .. } = *self;
+        cluster_id::store_predecessors(dir, &Predecessors::of(from, true))?;
+        dir.store(SUCCESSION, &Succession::new(from, Data::Disk))?;
+        pending_losses::remember(dir, LossCause::ContinuedFromDisk { from }, now_ms)?;
+        let continuation = Continuation {
+            from,
+            to,
+            // Several survivors still have to agree on the end of the log.
+            last: last.filter(|_| self.upto == Upto::Last),
+            at_ms: now_ms,
+        };
+        dir.store(CONTINUATION, &continuation)
+    }
+
+    /// How many clusters may have issued indexes above this server's.
+    const fn lost_clusters(&self) -> u64 {
+        if self.to.succeeds(self.from) {
+            self.to.number() - self.from.number()
+        } else if self.is_from_file {
+            1
+        } else {
+            // The id continues the lineage that `peers.json` has begun on the other side of a split.
+            self.to.number() + 1
+        }
     }
 }
 

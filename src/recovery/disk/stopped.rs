@@ -3,7 +3,7 @@
 
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt as _, lchown};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quorate_autojoin::bootstrap::Ledger;
 use quorate_base::datadir::{DataDir, failed};
@@ -12,8 +12,7 @@ use quorate_base::types::{ClusterId, RaftId};
 use quorate_formation::bootstrap;
 use quorate_raft::offline::{self, Stored, StoredPeer};
 
-use super::RecoverError;
-use super::intent::{Intent, RECORD};
+use super::{Intent, RecoverError, StoredPlan, backup, stored_plan};
 
 /// What a stopped server has on disk.
 #[derive(Debug)]
@@ -23,16 +22,28 @@ pub struct Stopped {
     pub stored: Stored,
     /// Whether it has left its cluster, which went on without it.
     pub has_left: bool,
-    /// The recovery that its next start will carry out.
-    pub pending: Option<Intent>,
+    /// The folder of its raft log, if that is gone.
+    pub missing_log: Option<PathBuf>,
+    /// Whether it can start as a member of its cluster, which the check of a recovery needs.
+    pub can_start: bool,
+    /// Whether a recovery is stored already, or has begun.
+    pub has_plan: bool,
+}
+
+/// The flags of the command.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Flags {
+    pub is_forced: bool,
+    pub is_drill: bool,
 }
 
 impl Stopped {
-    pub(super) fn read(dir: &DataDir, path: &Path) -> Result<Self, RecoverError> {
+    pub(super) fn read(dir: &DataDir, location: &Location) -> Result<Self, RecoverError> {
+        let path = location.path();
         let raft_id = dir.known_raft_id()?;
         let raft_id = raft_id.ok_or_else(|| RecoverError::NotAServer { dir: path.into() })?;
         let ledger: Ledger = dir.load(bootstrap::RECORD)?.unwrap_or_default();
-        let stored = offline::look(&Location::real(path), raft_id)?;
+        let stored = offline::look(location, raft_id)?;
         // The ledger is outdated if the server crashed right after raft's first commit. Any entry past
         // index 0 counts too, because a leader wrote it and may have acknowledged it to a client.
         let has_been_led = stored.last.is_some_and(|(index, _term)| index > 0);
@@ -42,54 +53,109 @@ impl Stopped {
         } else {
             None
         };
+        let missing_log = offline::missing_log(location);
         Ok(Self {
             raft_id,
             cluster: cluster.ok_or_else(|| RecoverError::NoCluster { dir: path.into() })?,
             stored,
             has_left: dir.has_left().unwrap_or(false),
-            pending: Intent::load(dir)?,
+            can_start: missing_log.is_none() && ledger.cluster().is_some(),
+            missing_log,
+            has_plan: StoredPlan::load(dir)?.is_some() || Intent::load(dir)?.is_some(),
         })
     }
 
-    fn intent(&self, path: &Path) -> Result<Intent, RecoverError> {
-        if let Some(pending) = &self.pending {
-            return Ok(pending.clone());
-        }
+    /// The folder in the data directory that gets a copy of the data before a recovery.
+    pub fn backup_folder(&self) -> String {
+        backup::name(self.cluster, self.stored.last)
+    }
+
+    fn is_only_voter(&self) -> bool {
+        self.stored.voters() == [self.raft_id].into()
+    }
+
+    fn own(&self) -> Result<&StoredPeer, RecoverError> {
         let id = self.raft_id;
+        self.stored.peer(id).ok_or(RecoverError::NotAPeer { id })
+    }
+
+    pub(super) const fn plan(&self, flags: Flags) -> StoredPlan {
+        StoredPlan {
+            cluster: self.cluster,
+            raft_id: self.raft_id,
+            is_forced: flags.is_forced,
+            is_drill: flags.is_drill,
+            from_file: None,
+        }
+    }
+
+    /// The recovery that a start carries out at once. `None` if the plan has to be checked first.
+    pub(super) fn without_check(&self, plan: &StoredPlan) -> Result<Option<Intent>, RecoverError> {
+        // A cluster keeps its id only if the servers that are left out can have no quorum.
+        let keeps_id = plan
+            .from_file
+            .as_ref()
+            .is_some_and(|file| file.to == file.from);
+        if !keeps_id && !plan.is_drill {
+            if self.can_start {
+                return Ok(None);
+            }
+            if !plan.is_forced && !self.is_only_voter() {
+                return Err(RecoverError::Unchecked);
+            }
+        }
+        if let Some(intent) = &plan.from_file {
+            return Ok(Some(intent.clone()));
+        }
+        let peer = self.own()?.peer.clone();
+        let mut intent = Intent::alone(self.cluster, self.raft_id, peer, self.stored.last);
+        if plan.is_drill {
+            intent.to = ClusterId::random(rand::random());
+        }
+        Ok(Some(intent))
+    }
+
+    /// Fails unless this server can go on alone.
+    fn check(&self, flags: Flags) -> Result<(), RecoverError> {
         // The only voter has not lost its quorum, unless it has lost its log.
-        if self.stored.voters() == [id].into() && offline::missing_log(path).is_none() {
+        if self.is_only_voter() && self.missing_log.is_none() && !flags.is_drill && !self.has_plan {
             return Err(RecoverError::Alone);
         }
-        let own = self.stored.peer(id).ok_or(RecoverError::NotAPeer { id })?;
-        let last = self.stored.last;
-        Ok(Intent::alone(self.cluster, id, own.peer.clone(), last))
+        self.own().map(drop)
     }
 }
 
-/// Returns what is on disk, and what [`apply`] would store. Changes nothing.
+/// Returns what is on disk, if [`apply`] can recover it. Changes nothing.
 ///
 /// # Errors
 /// See [`RecoverError`]: an agent uses the directory, or there is nothing to recover.
-pub fn plan(path: &Path) -> Result<(Stopped, Intent), RecoverError> {
-    let stopped = Stopped::read(&DataDir::inspect(path)?, path)?;
-    let intent = stopped.intent(path)?;
-    Ok((stopped, intent))
+pub fn plan(path: &Path, flags: Flags) -> Result<Stopped, RecoverError> {
+    let stopped = Stopped::read(&DataDir::inspect(path)?, &Location::real(path))?;
+    stopped.check(flags).map(|()| stopped)
 }
 
 /// Makes the server's next start continue its cluster, with this server as the only voter.
 ///
 /// # Errors
 /// See [`RecoverError`]. The server's data is unchanged in any case.
-pub fn apply(path: &Path) -> Result<Intent, RecoverError> {
+pub fn apply(path: &Path, flags: Flags) -> Result<(), RecoverError> {
     // This also keeps `DataDir::open` from creating the directory.
     let owner = path.metadata().map_err(failed("stat", path))?;
-    let dir = DataDir::open(Location::real(path))?;
-    let intent = Stopped::read(&dir, path)?.intent(path)?;
-    let stored = intent.store(&dir);
+    let location = Location::real(path);
+    let dir = DataDir::open(location.clone())?;
+    // A recovery that has begun can only be finished.
+    if Intent::load(&dir)?.is_some() {
+        return Ok(());
+    }
+    let stopped = Stopped::read(&dir, &location)?;
+    stopped.check(flags)?;
+    let plan = stopped.plan(flags);
+    stopped.without_check(&plan)?;
+    let stored = plan.store(&dir);
     // Root may run this, and the agent's account has to use the record, or what is left of a failed write.
     // Any other user may not give a file away, and has no need to.
     for ending in ["record", "record.tmp"] {
-        let file = path.join(RECORD).with_extension(ending);
+        let file = path.join(stored_plan::RECORD).with_extension(ending);
         let found = file.symlink_metadata();
         if found.is_ok_and(|found| found.uid() != owner.uid())
             && let Err(error) = lchown(&file, Some(owner.uid()), Some(owner.gid()))
@@ -98,7 +164,22 @@ pub fn apply(path: &Path) -> Result<Intent, RecoverError> {
             return Err(failed("change the owner of", file)(error).into());
         }
     }
-    Ok(stored.map(|()| intent)?)
+    Ok(stored?)
+}
+
+/// Removes the stored recovery and `peers.json`. Returns whether there was either.
+///
+/// # Errors
+/// See [`RecoverError`]: an agent uses the directory, or the recovery has begun to change the data.
+pub fn cancel(path: &Path) -> Result<bool, RecoverError> {
+    path.metadata().map_err(failed("stat", path))?;
+    let dir = DataDir::open(Location::real(path))?;
+    let had_intent = match Intent::load(&dir)? {
+        Some(intent) if path.join(&intent.backup).exists() => return Err(RecoverError::Begun),
+        Some(_) => Intent::remove(&dir).map(|()| true)?,
+        None => false,
+    };
+    Ok(StoredPlan::cancel(&dir)? || had_intent)
 }
 
 /// A server with both of the ids that `peers.json` accepts.

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use quorate_backup::bucket::BucketError;
 use quorate_backup::decide::Cause;
 use quorate_backup::observed::{Observed, Role};
+use quorate_backup::recovery::has_caught_up;
 use quorate_backup::{Fork, Location, Manifest};
 use quorate_base::types::{ClusterId, Warning, short_list};
 
@@ -127,7 +128,8 @@ impl<'a> Advice<'a> {
                     _ => line.clone(),
                 },
                 format!(
-                    "If this is another cluster, such as staging, give it its own backup.url. If the old servers \
+                    "If this server should join that cluster while it runs, run `quorate join ADDRESS` here with \
+                     one of its servers. If this is another cluster, such as staging, give it its own backup.url. If the old servers \
                      can come back, start or reconnect them, and if the cloud's API is at fault, repair that. \
                      If they are gone for good, or this store is a copy, {RECOVER} here shows how to go on."
                 ),
@@ -196,8 +198,7 @@ impl<'a> Advice<'a> {
         Warning::new(
             self.line(&Cause::Replaced),
             format!(
-                "{if_copied}Run {RECOVER} here. It shows how this server joins the successor, or goes on \
-                 instead of it."
+                "{if_copied}Run {RECOVER} here. It compares the two, and shows how to keep either."
             ),
         )
     }
@@ -229,6 +230,30 @@ impl<'a> Advice<'a> {
             )),
             Fork::Confirmed => None,
         }
+    }
+
+    /// The warning of a leader whose store shows another cluster with the same history, as after a forced
+    /// recovery of a cluster that was only cut off.
+    pub(super) fn split(&self, is_taking_over: bool) -> Option<Warning> {
+        // A side that was given up is challenged again after each objection, so it may still be serving.
+        if is_taking_over && !self.observed.given_up.contains(&self.manifest.cluster) {
+            return None;
+        }
+        let own = self.own?;
+        let mut others = [&self.manifest.cluster]
+            .into_iter()
+            .chain(&self.manifest.rivals);
+        let other = others.find(|other| has_caught_up(**other, own) || own.succeeds(**other))?;
+        Some(Warning::new(
+            format!(
+                "{} shows that cluster {other} has gone on with the same history as this one, so each \
+                 may accept writes that the other lacks",
+                self.place
+            ),
+            format!(
+                "Reconnect the two if you can, and run {RECOVER} here. It shows how to keep either."
+            ),
+        ))
     }
 
     /// What else would keep new servers from restoring the backup of this leader's cluster.
@@ -263,16 +288,17 @@ impl<'a> Advice<'a> {
 
 /// The warning of a server that does not serve, and has no answer from its store.
 pub(crate) fn held(cluster: ClusterId, is_fenced: bool, why: &dyn Display) -> Warning {
-    let line = if is_fenced {
-        format!("cluster {cluster} was replaced, and it is unknown whether it may serve again")
-    } else {
+    if is_fenced {
+        return Warning::new(
+            format!("the bucket has recorded that cluster {cluster} was replaced: {why}"),
+            format!("Run {RECOVER} here. It compares the two, and shows how to keep either."),
+        );
+    }
+    Warning::new(
         format!(
             "this server's disk may have moved to another machine, and it is unknown whether cluster \
-             {cluster} was replaced meanwhile"
-        )
-    };
-    Warning::new(
-        format!("{line}: {why}"),
+             {cluster} was replaced meanwhile: {why}"
+        ),
         "If this lasts, start the other servers, and repair the store. If you are sure that no \
          other cluster has its data, restart without backup.restore_at_bootstrap.",
     )

@@ -12,10 +12,7 @@ use quorate_backup::{Manifest, Name};
 use quorate_base::host::{chunked, lock, run_blocking};
 use quorate_base::log::{info, warn};
 use quorate_base::types::{ClusterId, Warning, WarningCode, chain, short_list};
-use quorate_cluster::machine::OwnMachine;
 use quorate_cluster::membership::{conflicts, gossip_keys};
-use quorate_config::Config;
-use quorate_directory::Directory;
 use quorate_formation::bootstrap::Gate;
 use quorate_formation::server::identity::HandedOver;
 use quorate_http::archive;
@@ -45,19 +42,9 @@ const ERROR_TTL: Duration = Duration::from_mins(1);
 /// As in a restore through the API.
 const CHUNK_BYTES: usize = 512 << 10;
 
-/// What only the restore needs, and not the operator's command.
-pub(crate) struct RestoreInputs {
-    /// Asks the cloud whether the old servers are gone.
-    pub(crate) directory: Directory,
-    pub(crate) machine: Arc<OwnMachine>,
-    /// The manifest records the current join addresses.
-    pub(crate) settings: watch::Receiver<Arc<Config>>,
-}
-
 /// Runs until the agent stops. Returns at once if the server has no store.
 pub(crate) async fn run(
     recovery: Arc<ServerRecovery>,
-    inputs: RestoreInputs,
     gate: watch::Sender<Gate>,
     on_restored: Box<dyn FnOnce() + Send>,
 ) {
@@ -65,7 +52,7 @@ pub(crate) async fn run(
         return;
     };
     let raft = &recovery.raft;
-    let observer = |roles| Observer::new(&recovery, &inputs, stores, roles);
+    let observer = |roles| Observer::new(&recovery, stores, roles);
     let blank = async {
         let _names_a_former_raft_id = recovery.dir.work(HandedOver::remove).await;
         conflicts::sources_tried(recovery.cluster.evidence.clone()).await;
@@ -106,7 +93,7 @@ pub(crate) async fn run(
         Box::pin(restore),
         Box::pin(hold::run(&recovery, raft, cluster_id)),
         Box::pin(watch),
-        Box::pin(forecast(&recovery, &inputs, stores))
+        Box::pin(forecast(&recovery, stores))
     );
 }
 

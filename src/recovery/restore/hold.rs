@@ -46,17 +46,18 @@ pub async fn load_state(
         // A blank server may be about to join a successor that has not restored its backup yet.
         loaded.is_successor =
             cluster_id.is_none() || startup.membership.predecessors().held().is_some();
+        let fenced = startup.dir.work(|dir| dir.load(FENCE)).await?;
+        loaded.is_fenced = cluster_id.is_some() && fenced == cluster_id;
     }
     if config.backup.obeys_store() && cluster_id.is_some() {
         let has_served = startup.dir.work(last_machine).await?.is_some();
         loaded.has_moved = has_served && config.cloud.enabled;
-        loaded.is_fenced = startup.dir.work(|dir| dir.load(FENCE)).await? == cluster_id;
     }
     backups.update(|state| *state = loaded);
     Ok(())
 }
 
-pub(super) async fn set_fenced(recovery: &ServerRecovery, cluster_id: ClusterId, is_fenced: bool) {
+pub(crate) async fn set_fenced(recovery: &ServerRecovery, cluster_id: ClusterId, is_fenced: bool) {
     recovery.backups.update(|state| state.is_fenced = is_fenced);
     if is_fenced {
         warn!(target: "agent.backup", cluster_id = %cluster_id, "the store records that this cluster was given up; no longer serving");
@@ -94,6 +95,13 @@ pub(super) async fn await_machine(recovery: &ServerRecovery, cluster_id: Cluster
         show(recovery, cluster_id);
     }
     if recovery.backups.state().has_moved {
+        await_own_machine(recovery).await;
+    }
+}
+
+/// Waits until the cloud has named this server's machine, if there is a cloud and it answers soon.
+pub(crate) async fn await_own_machine(recovery: &ServerRecovery) {
+    if recovery.config.cloud.enabled {
         drop(timeout(MACHINE_TIMEOUT, own_machine(&recovery.backups)).await);
     }
 }

@@ -105,12 +105,7 @@ impl<'a> Watcher<'a> {
         let ServerRecovery {
             backups, warnings, ..
         } = self.recovery;
-        // Any server needs one round, in which it removes the note of its last stop.
-        let done = if is_leader || backups.obeys_store || self.last_read.is_none() {
-            self.try_round().await
-        } else {
-            Ok(Outcome::Wait)
-        };
+        let done = self.try_round().await;
         let error = if is_leader { done.as_ref().err() } else { None };
         backups.note(warnings, None, error);
         if is_leader && backups.has_failed() {
@@ -269,11 +264,13 @@ impl<'a> Watcher<'a> {
             WarningCode::ClusterReplaced,
             replaced.map(|(advice, _)| advice.replaced()),
         );
-        warnings.set(
-            WarningCode::BackupsForked,
-            found.and_then(|(advice, _)| advice.fork()),
-        );
         let is_taking_over = matches!(found, Some((_, Some(Cause::Confirming))));
+        let forked = found.and_then(|(advice, _)| {
+            advice
+                .fork()
+                .or_else(|| advice.split(is_taking_over).filter(|_| replaced.is_none()))
+        });
+        warnings.set(WarningCode::BackupsForked, forked);
         let may_restore = backups.obeys_store && replaced.is_none() && !is_taking_over;
         let obstacle = if may_restore && let Some((advice, _)) = found {
             let in_store = advice.obstacle_to_restore(is_exclusive);

@@ -3,7 +3,7 @@
 pub(crate) mod advice;
 pub(crate) mod at_bootstrap;
 mod clients;
-mod cloud;
+pub(crate) mod cloud;
 pub(crate) mod hold;
 mod member;
 pub(crate) mod observe;

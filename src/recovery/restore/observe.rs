@@ -1,7 +1,6 @@
 //! Collects what [`decide`] needs, and carries out the stages that need only the store and the cloud.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_backup::bucket::{Bucket, BucketError};
@@ -11,14 +10,10 @@ use quorate_backup::{Backup, Manifest, Name, Server};
 use quorate_base::host::lock;
 use quorate_base::log::{info, warn};
 use quorate_base::types::ClusterId;
-use quorate_config::Config;
-use quorate_formation::join::Sources;
 use quorate_server::serve::backups::Stores;
 use quorate_state::enrolment::Record;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::at_bootstrap::RestoreInputs;
 use super::cloud::CloudCheck;
 use super::partners::peers;
 use super::role::Roles;
@@ -39,7 +34,6 @@ const ONLY_AN_OPERATOR: &str =
 pub(crate) struct Observer<'a> {
     pub(super) recovery: &'a ServerRecovery,
     pub(super) stores: &'a Stores,
-    settings: &'a watch::Receiver<Arc<Config>>,
     /// `None` on a blank server.
     pub(super) roles: Option<Roles<'a>>,
     cloud_check: CloudCheck<'a>,
@@ -53,16 +47,14 @@ pub(crate) struct Observer<'a> {
 impl<'a> Observer<'a> {
     pub(super) fn new(
         recovery: &'a ServerRecovery,
-        inputs: &'a RestoreInputs,
         stores: &'a Stores,
         roles: Option<Roles<'a>>,
     ) -> Self {
         Self {
             recovery,
             stores,
-            settings: &inputs.settings,
             roles,
-            cloud_check: CloudCheck::new(recovery, inputs, stores),
+            cloud_check: CloudCheck::new(recovery, stores),
             revoked: None,
             challenges: Challenges::default(),
             exclusive: None,
@@ -160,7 +152,6 @@ impl<'a> Observer<'a> {
         let recovery = self.recovery;
         let answer = self.challenges.answer(manifest.as_ref(), read_at);
         let own = recovery.as_server();
-        let settings = Arc::clone(&self.settings.borrow());
         let view = recovery.cluster.raft_view.borrow().clone();
         let only_follows =
             view.leader.is_some() && !view.is_leader && !recovery.backups.may_be_replaced();
@@ -188,9 +179,10 @@ impl<'a> Observer<'a> {
             member,
             peers,
             sources: self.stores.sources(),
-            addresses: Sources::parse(&settings).map_or_default(|sources| sources.addresses()),
+            addresses: recovery.join_addresses(),
             held,
             released,
+            given_up: recovery.raft.shared_state().given_up_clusters(),
             heard: BTreeSet::new(),
             proven: BTreeSet::new(),
             knew_of_backup: lock(&recovery.backups.finding).knows_of_backup(),

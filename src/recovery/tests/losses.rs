@@ -7,7 +7,7 @@ use quorate_state::releases::V0_10;
 use quorate_state::{RestoreStep, State};
 
 use super::*;
-use crate::losses::pending;
+use crate::disk::pending_losses::{pending, remember};
 use crate::server::ServerRecovery;
 
 const ALONE: &[&str] = &["--bootstrap-expect=1"];
@@ -76,7 +76,7 @@ async fn loss_is_not_written_to_a_state_that_will_not_last() {
     let inner = server.inner();
     // The task is not woken, so only this test hands the losses in.
     let hand_in = async |cause| {
-        crate::losses::remember(&inner.dir, cause, 1).unwrap();
+        remember(&inner.dir, cause, 1).unwrap();
         let mut waiting = pending(&inner.dir).unwrap();
         inner.hand_in(&mut waiting).await.unwrap();
         pending(&inner.dir).unwrap().iter().count()

@@ -235,6 +235,12 @@ calls! {
     record_loss(loss: Loss) -> () {
         Request::RecordLoss(Box::new(Named(loss))), Response::Changed => ()
     }
+    summary() -> quorate_backup::recovery::Summary {
+        Request::Summary, Response::Summary(summary) => summary.0
+    }
+    yield_to(kept: ClusterId) -> () {
+        Request::Yield(kept), Response::Changed => ()
+    }
     check_store() -> () {
         Request::CheckStore, Response::Changed => ()
     }

@@ -163,6 +163,10 @@ pub enum Request {
     SurvivorStep(RaftId, SurvivorStep),
     /// Asks the leader to write a loss of writes to the log.
     RecordLoss(Box<Named<Loss>>),
+    /// Asks a server about its cluster, so that the two sides of a split can be compared.
+    Summary,
+    /// Tells a server that an operator is keeping this cluster, and is giving the server's own up.
+    Yield(ClusterId),
 }
 
 /// What a recovery asks of a server whose cluster is lost or replaced (ADR 84).
@@ -178,6 +182,10 @@ pub enum SurvivorStep {
     GiveUp,
     /// As the leader, go on above the indexes of this many clusters.
     SkipIndexes(u64),
+    /// Like `Hold`, and do not join this other side of a split meanwhile. Release 0.9 does not know it.
+    HoldAgainst(ClusterId),
+    /// Record that the operator has given this other side up. Release 0.9 does not know it.
+    RecordGivenUp(ClusterId),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -403,6 +411,8 @@ pub enum Response {
     StreamedKeys(Option<Box<OfferedKeys>>),
     /// The response to `Survivor`.
     Survivor(Box<quorate_backup::recovery::Survivor>),
+    /// The response to `Summary`.
+    Summary(Box<Named<quorate_backup::recovery::Summary>>),
 }
 
 impl From<NodeError> for Response {

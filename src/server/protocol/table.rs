@@ -85,6 +85,8 @@ impl Request {
             | Self::Survivor
             | Self::SurvivorStep(..)      => (V0_9, Direct, Server, None),
             Self::RecordLoss(_)           => (V0_10, Direct, Server, None),
+            Self::Summary
+            | Self::Yield(_)              => (V0_10, Direct, Server, None),
             // The handlers of `Why` and `Report` decide how much each sender gets.
             Self::Why
             | Self::Report(_)

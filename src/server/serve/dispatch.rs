@@ -170,6 +170,8 @@ impl Local {
             | Request::Survivor
             | Request::SurvivorStep(..)
             | Request::RecordLoss(_)
+            | Request::Summary
+            | Request::Yield(_)
             | Request::Predecessors
             | Request::BackupView
             | Request::Report(_)

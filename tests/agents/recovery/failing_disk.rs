@@ -64,9 +64,16 @@ async fn interrupted_recovery_is_reported_and_finished_by_the_next_start() {
     let (mut server, origin) = lost_quorum(&world).await;
     let here = data(&world, 1);
     let disk = FaultyDisk::new(&world);
+    // Every case begins with a recovery that has passed its check, and has changed nothing yet.
+    std::fs::rename(&origin, &here).unwrap();
+    let applied = recover(&disk, &here, "--apply").await;
+    disk.fail("open", Errno::Full, ".partial/");
+    let mut checking = world.agent_on(&disk, 1, &["-server"]);
+    assert_eq!(checking.ended().await, Some(1));
+    disk.mend();
+    std::fs::rename(&here, &origin).unwrap();
     for (n, (class, part, file)) in FAULTS.into_iter().enumerate() {
         copy(&origin, &here);
-        let applied = recover(&disk, &here, "--apply").await;
         disk.fail(class, Errno::Full, part);
         let mut failing = world.agent_on(&disk, 1, &["-server"]);
         assert_eq!(failing.ended().await, Some(1), "{class} {part}");
@@ -84,7 +91,7 @@ async fn interrupted_recovery_is_reported_and_finished_by_the_next_start() {
         server.led().await;
         has_data(&server).await;
         voted_by(&server, &["n1"]).await;
-        assert!(applied.stdout.contains(&server.cluster_id().await));
+        assert!(!applied.stdout.contains(&server.cluster_id().await));
         server.kill().await;
         let (_, backup) = applied.stdout.split_once("back up the data in ").unwrap();
         is_as_it_was(&origin, Path::new(backup.lines().next().unwrap()));
@@ -115,12 +122,12 @@ async fn failed_apply_leaves_server_unchanged() {
     let here = data(&world, 1);
     copy(&origin, &here);
     let disk = FaultyDisk::new(&world);
-    disk.fail("open", Errno::Full, "recovery.record.tmp");
+    disk.fail("open", Errno::Full, "stored-plan.record.tmp");
     let failed = recover(&disk, &here, "--apply").await;
     assert_eq!(failed.code, Some(1), "{failed:?}");
-    for words in ["recovery.record", "No space left on device"] {
+    for words in ["stored-plan.record", "No space left on device"] {
         assert!(failed.stderr.contains(words), "{failed:?}");
     }
-    assert!(!here.join("recovery.record").exists());
+    assert!(!here.join("stored-plan.record").exists());
     is_as_it_was(&origin, &here);
 }

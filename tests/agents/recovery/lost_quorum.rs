@@ -179,7 +179,7 @@ async fn recovery_keeps_data_and_rejects_old_voter() {
     servers[0].write("after", "1").await;
     let new_id = servers[0].cluster_id().await;
     assert!(!new_id.is_empty() && new_id != old_id, "{new_id}");
-    assert!(done.contains(&new_id), "{done}");
+    assert!(done.contains("-cancel"), "{done}");
     voted_by(&servers[0], &["n1"]).await;
     explains(&servers[0], &["writes-lost", &old_id]).await;
 
@@ -266,6 +266,7 @@ async fn recovery_waits_for_the_end_of_the_majority_and_goes_on_above_its_indexe
     servers[2].kill().await;
     recovered(&data(&world, 1), "--apply").await;
     servers[0].restart();
+    servers[0].led().await;
     has_data(&servers[0]).await;
     let read = index(&servers[0]).await;
     servers[0].write("k/0", "next").await;

@@ -15,6 +15,7 @@ mod reverted;
 mod running;
 mod slow_disks;
 mod snapshots;
+mod splits;
 mod storage;
 mod succession;
 mod wiped;

@@ -100,7 +100,7 @@ async fn peers_json_of_majority_keeps_cluster_id() {
 }
 
 #[tokio::test]
-async fn peers_json_of_minority_creates_new_cluster_id() {
+async fn peers_json_of_minority_is_dropped_beside_a_running_majority() {
     let world = World::new();
     let (mut servers, shown, cluster) = three(&world).await;
     let text = json!([entry(&shown, "n2")]).to_string();
@@ -118,23 +118,14 @@ async fn peers_json_of_minority_creates_new_cluster_id() {
     for at in [0, 2] {
         servers[at].write("before", "1").await;
     }
-    std::fs::write(raft_file(&world, 2, "peers.json"), text).unwrap();
+    let file = raft_file(&world, 2, "peers.json");
+    std::fs::write(&file, text).unwrap();
     servers[1].restart();
-    servers[1].led().await;
-    has_data(&servers[1], &world).await;
-    let new = servers[1].cluster_id().await;
-    assert_ne!(new, cluster);
-    servers[1].write("only/here", "1").await;
-    // The two clusters refuse each other.
-    for at in [0, 2] {
-        servers[at].led().await;
-        assert_eq!(servers[at].cluster_id().await, cluster);
-        assert_eq!(servers[at].read("only/here").await.0, 404);
-        servers[at].logged("cluster-conflict").await;
-    }
-    servers[0].write("only/there", "1").await;
-    assert_eq!(servers[1].read("only/there").await.0, 404);
-    assert_eq!(servers[1].members(1).await, ["n2"]);
+    servers[1].logged("the cluster has a leader").await;
+    servers[1].write("after", "1").await;
+    servers[0].holds("after").await;
+    assert_eq!(servers[1].cluster_id().await, cluster);
+    assert!(!file.exists());
 }
 
 #[tokio::test]
@@ -191,12 +182,14 @@ async fn blank_server_rejects_peers_json() {
 }
 
 #[tokio::test]
-async fn peers_json_of_minority_names_its_predecessor_without_another_restart() {
+async fn peers_json_of_minority_creates_a_successor_with_a_new_id() {
     let world = World::new();
     let (mut servers, shown, cluster) = three(&world).await;
     let text = json!([entry(&shown, "n1")]).to_string();
     std::fs::write(raft_file(&world, 1, "peers.json"), text).unwrap();
     servers[0].restart();
     servers[0].led().await;
+    has_data(&servers[0], &world).await;
+    assert_ne!(servers[0].cluster_id().await, cluster);
     assert_eq!(servers[0].stat("quorate", "replaces").await, cluster);
 }

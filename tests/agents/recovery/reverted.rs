@@ -65,10 +65,10 @@ async fn server_with_the_only_copy_of_a_write_keeps_it_aside_and_reports_the_los
     // The manual's steps.
     let entries = world.path("data-1").read_dir().unwrap();
     let mut paths = entries.map(|entry| entry.unwrap().path());
-    let kept = paths.find(|path| path.to_string_lossy().contains("former-"));
+    let kept = paths.find(|path| path.is_dir() && path.to_string_lossy().contains("former-"));
     copy(&kept.unwrap(), &world.path("data-4"));
     let dir = format!("-data-dir={}", world.path("data-4").display());
-    let recover = ["operator", "raft", "recover", &dir, "--apply", "-force"];
+    let recover = ["operator", "raft", "recover", &dir, "-drill", "--apply"];
     let recovered = quorate(&recover, None).await;
     assert_eq!(recovered.code, Some(0), "{recovered:?}");
     let reader = world.agent(4, &["-server"]);

@@ -79,11 +79,14 @@ async fn old_server_with_later_writes_joins_the_successor_after_one_command() {
     servers[1].restart();
     explains(&servers[1], &["cluster-conflict"]).await;
     assert_eq!(servers[1].cluster_id().await, old);
-    world.recovery_plan(2, "").await;
-    let fork = world.run_recover(2, "-keep -force").await;
-    assert!(fork.stderr.contains("has a leader"), "{fork:?}");
-    let output = world.recover(2, "").await;
-    assert!(output.contains("was replaced"), "{output}");
+    // The bare flag of a script must not give up a successor that runs.
+    for flags in ["", "-keep -force"] {
+        let refused = world.run_recover(2, flags).await;
+        assert!(refused.stderr.contains("choose the side"), "{refused:?}");
+    }
+    let successor = servers[0].cluster_id().await;
+    let output = world.recover(2, &format!("-keep={successor}")).await;
+    assert!(output.contains("set their data aside"), "{output}");
     servers[1].holds("after").await;
     assert!(has_kept_its_data(&world, 2));
 }
@@ -110,13 +113,12 @@ async fn server_is_not_recovered_beside_a_fork_and_joins_it_as_advised() {
     servers[1].write("kept", "1").await;
     servers[0].restart();
     explains(&servers[0], &["continued the same history"]).await;
-    let advice = format!("-cluster={given_up}");
+    let advice = format!("-keep={}", servers[1].cluster_id().await);
     let refused = world.run_recover(1, "-force").await;
     assert!(refused.stderr.contains(&advice), "{refused:?}");
 
-    world.recover(2, &advice).await;
+    world.recover(2, &format!("-cluster={given_up}")).await;
     assert!(index_at(&servers[1]).await > issued + INDEX_GAP / 2);
-    world.recover(1, "").await;
     servers[0].holds("kept").await;
 }
 
@@ -145,7 +147,7 @@ async fn kept_server_replaces_the_successor_whose_client_it_meets() {
     .await;
     let output = world.recover(2, "-keep").await;
     assert!(
-        output.contains(&format!("of cluster {given_up}")),
+        output.contains(&format!("clients of cluster {given_up} follow")),
         "{output}"
     );
     client.logged("following the successor").await;
@@ -154,8 +156,6 @@ async fn kept_server_replaces_the_successor_whose_client_it_meets() {
     assert!(index_at(&client).await > issued);
 
     servers[0].restart();
-    let output = world.recover(1, "").await;
-    assert!(output.contains("was replaced"), "{output}");
     servers[0].holds("late").await;
 }
 

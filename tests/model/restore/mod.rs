@@ -150,6 +150,7 @@ fn observed(own: Server, manifest: Manifest, newest: Option<Backup>) -> Observed
         addresses: vec![PRODUCTION.to_owned()],
         held: BTreeSet::new(),
         released: BTreeSet::new(),
+        given_up: BTreeSet::new(),
         heard: BTreeSet::new(),
         proven: BTreeSet::new(),
         knew_of_backup: false,

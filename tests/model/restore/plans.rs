@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use quorate_backup::recovery::{Choice, Continuation, Facts, Member, Plan, Survivor, plan};
+use quorate_backup::recovery::{
+    Choice, CloudAnswer, Continuation, Facts, Member, Plan, Summary, Survivor, plan,
+};
 use quorate_backup::{Position, Server};
 use quorate_base::types::{ClusterId, RaftId};
 
@@ -85,7 +87,8 @@ impl World {
             cluster: FIRST,
             servers: self.answering().into_iter().map(survivor).collect(),
             unasked: Vec::new(),
-            successor: None,
+            summary: Summary::default(),
+            known_successor: None,
             others: [].into(),
             has_moved: false,
             is_fenced: false,
@@ -105,7 +108,8 @@ impl World {
             store_error: None,
             backup_elsewhere: None,
             set_aside: None,
-            existing_machines: Vec::new(),
+            has_other_sources: false,
+            cloud: CloudAnswer::Disabled,
             strangers: BTreeSet::new(),
             running: Vec::new(),
             held: BTreeSet::new(),

@@ -47,6 +47,7 @@ struct Server {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct Cluster {
     voters: BTreeSet<usize>,
     replaces: BTreeSet<ClusterIndex>,
@@ -338,7 +339,7 @@ impl World {
                 all.extend(others.map(|other| after(self, |world| world.keep(at, other))));
             } else if self.clusters.len() == 1 && self.reached_by(at).next().is_none() {
                 all.push(after(self, |world| {
-                    world.servers[at].has_stored_plan = true
+                    world.servers[at].has_stored_plan = true;
                 }));
             }
         }

@@ -219,7 +219,6 @@ impl World {
                 cluster,
                 has_moved: group.has_moved,
                 is_fenced: group.is_fenced,
-                restores: self.without != Without::Fence,
                 ..member(Role::Leader(leader), &group.server, group.position)
             });
         }
@@ -252,7 +251,9 @@ impl World {
                 self.has_taken_with_old_data |= group.has_moved && takes_over && is_older;
                 group.sent = Some(Sent::Head(next));
             }
-            Stage::Fence(is_fenced) => group.is_fenced = is_fenced,
+            Stage::Fence(is_fenced) => {
+                group.is_fenced = is_fenced && self.without != Without::Fence;
+            }
             Stage::Succeed(claim) => {
                 self.claims.remove(&claim.successor);
                 group.sent = Some(Sent::Claim(manifest.cluster, claim));

@@ -200,18 +200,6 @@ impl Disk {
         self.inner().changes
     }
 
-    /// Runs a command that knows only real files on the data directory of a stopped agent. All that
-    /// the command writes is durable.
-    pub fn with_real_directory(&self, command: impl FnOnce(&Path)) {
-        let (real, mut inner) = (tempfile::tempdir().unwrap(), self.inner());
-        inner.changes += 1;
-        let tree = &mut inner.tree;
-        tree.copy_out(Path::new(DATA), real.path()).unwrap();
-        command(real.path());
-        *tree = Tree::new();
-        tree.copy_in(real.path(), Path::new(DATA)).unwrap();
-    }
-
     /// The records that any power cut would leave, for reading.
     pub fn records(&self) -> DataDir {
         DataDir::unlocked(Location::on(Arc::new(records::Records(self.clone())), DATA))

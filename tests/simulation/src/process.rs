@@ -77,6 +77,11 @@ impl Running {
             cluster,
             ..Choice::default()
         };
+        self.recover_with(choice).await
+    }
+
+    /// Like [`Self::recover`], with any flags.
+    pub async fn recover_with(&self, choice: Choice) -> Result<(), String> {
         let planned = self.node.recovery().recover(choice, None).await;
         let plan = planned.map_err(|error| error.to_string())?;
         if plan.digest.is_none() {

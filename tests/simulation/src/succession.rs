@@ -94,6 +94,9 @@ fn rejoin(world: &mut World, survivor: usize) {
     world.give_up_cluster('x', 'y');
     introduce(world);
     world.run_until(world.now + 3_000);
+    let Some(successor) = world.computers[NEW.start].cluster() else {
+        return story::fail("the successor has no cluster");
+    };
     let server = &world.computers[survivor];
     let Some(agent) = server.agent() else {
         return story::fail("the old server does not run");
@@ -102,13 +105,13 @@ fn rejoin(world: &mut World, survivor: usize) {
         let kept = agent.recover(Source::Own, None).await;
         if !kept
             .as_ref()
-            .is_err_and(|why| why.contains("has replaced this one"))
+            .is_err_and(|why| why.contains("choose the side"))
         {
             story::fail(&format!(
                 "raft recover -keep beside the successor: {kept:?}"
             ));
         }
-        if let Err(error) = agent.recover(Source::Newest, None).await {
+        if let Err(error) = agent.recover(Source::Side(successor), None).await {
             story::fail(&format!("raft recover on the old server: {error}"));
         }
     });

@@ -1,6 +1,6 @@
 //! Checks that the cluster has its servers, its data and a leader.
 
-use quorate_base::types::{ClusterId, Reason, Stage, WarningCode, short_list};
+use quorate_base::types::{ClusterId, Reason, Stage, Warning, WarningCode, short_list};
 
 use super::replication::slow_disks;
 use crate::why::{Facts, Problem, Readiness, ServerReport, words};
@@ -52,6 +52,10 @@ pub(in crate::why) fn quorum(facts: &Facts) -> Option<Problem> {
     if let Some(joining) = facts.bootstrap_in(&[Reason::Joining]) {
         return Some(Problem::new(joining.clone()));
     }
+    if let Some((code, warning)) = recovery_warning(facts) {
+        let readiness = Readiness::new(Reason::NoLeader, &warning.line);
+        return Some(Problem::caused_by(readiness, code, &warning.advice));
+    }
     let leaderless = words::leaderless(cluster, &facts.voters);
     if facts.slow_disks.is_empty() {
         return Some(Problem::new(leaderless));
@@ -59,9 +63,14 @@ pub(in crate::why) fn quorum(facts: &Facts) -> Option<Problem> {
     Some(slow_disks("no leader has been elected yet", facts).missing(&leaderless.missing))
 }
 
+/// A restore or a recovery keeps a server out of elections, and has its own advice.
+fn recovery_warning(facts: &Facts) -> Option<(WarningCode, &Warning)> {
+    let mut codes = [WarningCode::RestoreWaiting, WarningCode::ClusterReplaced].into_iter();
+    codes.find_map(|code| Some((code, facts.warnings.get(&code)?)))
+}
+
 fn lost_quorum(cluster: ClusterId, lost: &Readiness, facts: &Facts) -> Problem {
-    let code = WarningCode::RestoreWaiting;
-    if let Some(warning) = facts.warnings.get(&code) {
+    if let Some((code, warning)) = recovery_warning(facts) {
         let readiness =
             Readiness::new(Reason::QuorumLost, "most voters are missing").and(&warning.line);
         return Problem::caused_by(readiness, code, &warning.advice).missing(&lost.missing);

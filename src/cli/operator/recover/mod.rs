@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_api::backups::RecoveryReport;
 use quorate_backup::bucket::split;
+use quorate_config::parse_switch;
 use quorate_http::Client;
+use quorate_recovery::disk::{self, Flags};
 use tokio::time::{sleep, timeout};
 
 use crate::cli::connect::AgentOptions;
@@ -19,10 +21,13 @@ const FAILED: &str = "Error recovering";
 /// How long new servers may take to form the cluster that a file is restored into.
 const FORMING_TIMEOUT: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a plan may take before the command says what it waits for.
+const QUIET_TIME: Duration = Duration::from_secs(3);
+const WAITING: &str = "Still applying the plan. If it lets a leader object, that takes 20 s";
 
 type Params<'a> = Vec<(&'a str, &'a str)>;
 
-/// Recover a cluster that has lost its quorum or all servers, or settle a fork
+/// Recover a cluster that has lost its quorum or all servers, or settle a split
 ///
 /// Run this on a server. It finds out which case applies, prints a plan, and changes nothing. The
 /// last line is the command that applies the plan, which only root on that server may run. Data that
@@ -32,6 +37,7 @@ type Params<'a> = Vec<(&'a str, &'a str)>;
     quorate operator raft recover\n  \
     quorate operator raft recover --apply 7c1e42\n  \
     quorate operator raft recover -from=backup.snap\n  \
+    quorate operator raft recover -keep=f57747c9-7c7a-4a26-9c93-19eed27dac80\n  \
     quorate operator raft recover -data-dir=/opt/quorate --plan")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(in crate::cli) struct Recover {
@@ -55,15 +61,21 @@ pub(in crate::cli) struct Recover {
     #[arg(long, group = "data")]
     empty: bool,
 
-    /// Go on with the data on these servers, although a backup or a successor has newer data
-    #[arg(long, group = "data")]
-    keep: bool,
+    /// Keep the side of a split that has this cluster id. Without an id, go on with the data on these
+    /// servers, although a backup or a stopped successor has newer data
+    #[arg(long, value_name = "ID", group = "data", num_args = 0..=1, require_equals = true,
+        default_missing_value = "true")]
+    keep: Option<String>,
 
     /// Continue from the data directory of a stopped server
     #[arg(long, value_name = "PATH", group = "data")]
     data_dir: Option<PathBuf>,
 
-    /// The store is a copy, and the original goes on
+    /// Drop the recovery that -data-dir or peers.json has stored for this server
+    #[arg(long, conflicts_with_all = ["apply", "plan", "from", "empty", "keep", "drill", "force"])]
+    cancel: bool,
+
+    /// The bucket or the data directory is a copy, and the original goes on
     #[arg(long)]
     drill: bool,
 
@@ -75,7 +87,8 @@ pub(in crate::cli) struct Recover {
     #[arg(long, value_name = "ID")]
     cluster: Option<String>,
 
-    /// Go on although there are signs of the old cluster, such as its machines
+    /// Go on although the old machines exist, or the bucket cannot be read. An objection of the old
+    /// leader still stops the recovery
     #[arg(long)]
     force: bool,
 
@@ -85,6 +98,9 @@ pub(in crate::cli) struct Recover {
 
 impl Recover {
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        if self.cancel {
+            return self.cancel(world).await;
+        }
         let is_unclear = if self.data_dir.is_some() {
             self.plan == self.apply
         } else {
@@ -96,7 +112,11 @@ impl Recover {
             )));
         }
         if let Some(dir) = &self.data_dir {
-            return stopped::run(dir, self.apply, self.force, world);
+            let flags = Flags {
+                is_forced: self.force,
+                is_drill: self.drill,
+            };
+            return stopped::run(dir, self.apply, flags, world);
         }
         if self.apply && self.digest.is_none() {
             return Err(Failure::misuse(format!(
@@ -114,7 +134,13 @@ impl Recover {
             return show(report.map_err(Failure::context(FAILED))?, &flags, world);
         };
         params.push(("apply", digest));
-        let applied = client.put(PATH, "", &params, Bytes::new()).await;
+        let mut applying = Box::pin(client.put(PATH, "", &params, Bytes::new()));
+        let applied = if let Ok(applied) = timeout(QUIET_TIME, &mut applying).await {
+            applied
+        } else {
+            world.out.problem(WAITING);
+            applying.await
+        };
         let report = applied.and_then(|response| response.json::<RecoveryReport>());
         world
             .out
@@ -125,16 +151,40 @@ impl Recover {
         }
     }
 
+    async fn cancel(&self, world: &mut World) -> Result<(), Failure> {
+        let was_stored = if let Some(dir) = &self.data_dir {
+            disk::cancel(dir).map_err(|error| stopped::failure(&error))?
+        } else {
+            let client = self.agent.client(&world.env)?;
+            let cancelled = client.put(PATH, "", &[("cancel", "")], Bytes::new()).await;
+            let was_stored = cancelled.and_then(|response| response.json::<bool>());
+            was_stored.map_err(Failure::context(FAILED))?
+        };
+        world.out.line(if was_stored {
+            "The stored recovery is cancelled. The server stays in its cluster"
+        } else {
+            "This server has no stored recovery"
+        });
+        Ok(())
+    }
+
     /// Each flag that chooses a plan, as the command line has it and as a query parameter.
     fn choices<'a>(&'a self, backup: Option<&'a str>) -> (String, Params<'a>) {
         let switch = |is_set: bool, flag, param| is_set.then(|| (format!(" -{flag}"), param));
         let from = self.from.as_deref();
         let from = from.and_then(|from| shlex::try_quote(from).ok());
         let (source, cluster) = (backup.unwrap_or("file"), self.cluster.as_deref());
+        let keep = self
+            .keep
+            .as_deref()
+            .and_then(|value| match parse_switch(value) {
+                Some(is_set) => switch(is_set, "keep", ("from", "own")),
+                None => Some((format!(" -keep={value}"), ("keep", value))),
+            });
         let choices = [
             from.map(|from| (format!(" -from={from}"), ("from", source))),
             switch(self.empty, "empty", ("from", "empty")),
-            switch(self.keep, "keep", ("from", "own")),
+            keep,
             switch(self.drill, "drill", ("copy", "drill")),
             switch(self.moves, "move", ("copy", "move")),
             cluster.map(|id| (format!(" -cluster={id}"), ("cluster", id))),
@@ -146,10 +196,10 @@ impl Recover {
 
 /// Prints the plan, and the command that applies it.
 fn show(report: RecoveryReport, flags: &str, world: &mut World) -> Result<(), Failure> {
+    world.out.lines(report.lines);
     if let Some(obstacle) = report.obstacle {
         return Err(Failure::new(format!("{FAILED}: {obstacle}")));
     }
-    world.out.lines(report.lines);
     if let Some(digest) = report.digest {
         let command = format!("quorate operator raft recover{flags} --apply {digest}");
         world.out.line(format!("Run: {command}"));

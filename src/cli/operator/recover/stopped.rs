@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_base::types::{chain, short_list};
-use quorate_raft::offline::{StoredPeer, missing_log};
-use quorate_recovery::disk::{self, Intent, RecoverError, Stopped};
+use quorate_raft::offline::StoredPeer;
+use quorate_recovery::disk::{self, Flags, RecoverError, Stopped};
 
 use super::FAILED;
 use crate::cli::{Failure, World};
@@ -17,24 +17,36 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) fn run(
     dir: &Path,
     applies: bool,
-    is_forced: bool,
+    flags: Flags,
     world: &mut World,
 ) -> Result<(), Failure> {
-    let failed = |error: RecoverError| Failure::new(format!("{FAILED}: {}", chain(&error)));
-    let (stopped, intent) = disk::plan(dir).map_err(failed)?;
-    world.out.lines(describe(&stopped, &intent, dir));
+    let stopped = disk::plan(dir, flags).map_err(|error| failure(&error))?;
+    world.out.lines(describe(&stopped, flags, dir));
     if !applies {
         return Ok(());
     }
-    if !is_forced && stopped.pending.is_none() {
+    if !flags.is_forced && !flags.is_drill {
         check_others_are_down(&stopped)?;
     }
-    let Intent { from, to, .. } = disk::apply(dir).map_err(failed)?;
-    world.out.line(format!(
-        "Start the server as before. It then continues cluster {from} as {to}, and the other survivors \
-         and the clients follow by themselves"
-    ));
+    disk::apply(dir, flags).map_err(|error| failure(&error))?;
+    let cluster = stopped.cluster;
+    world.out.line(if flags.is_drill {
+        format!(
+            "Start a server on this directory, without retry_join and backup.url. It then has the data \
+             of cluster {cluster}, and none of that cluster's agents follows it"
+        )
+    } else {
+        format!(
+            "Start the server as before. It then continues cluster {cluster} under a new id, and the other \
+             survivors and the clients follow by themselves. To drop this plan, run this command with \
+             -cancel in place of --apply"
+        )
+    });
     Ok(())
+}
+
+pub(super) fn failure(error: &RecoverError) -> Failure {
+    Failure::new(format!("{FAILED}: {}", chain(error)))
 }
 
 /// A server that runs may belong to a majority, or may have been recovered already. In both cases, two
@@ -55,7 +67,7 @@ fn check_others_are_down(stopped: &Stopped) -> Result<(), Failure> {
     )))
 }
 
-fn describe(stopped: &Stopped, intent: &Intent, dir: &Path) -> Vec<String> {
+fn describe(stopped: &Stopped, flags: Flags, dir: &Path) -> Vec<String> {
     let mut lines = vec![format!("Cluster {} has these servers:", stopped.cluster)];
     for server in &stopped.stored.peers {
         let role = if server.is_voter { "voter" } else { "no vote" };
@@ -65,7 +77,7 @@ fn describe(stopped: &Stopped, intent: &Intent, dir: &Path) -> Vec<String> {
     }
     let (index, term) = stopped.stored.last.unwrap_or_default();
     lines.push(format!("Last entry: index {index}, term {term}"));
-    if let Some(log) = missing_log(dir) {
+    if let Some(log) = &stopped.missing_log {
         let log = log.display();
         lines.push(format!("{log} is gone; only the snapshot is left."));
     }
@@ -73,19 +85,27 @@ fn describe(stopped: &Stopped, intent: &Intent, dir: &Path) -> Vec<String> {
         let warning = "WARNING: this server has left its cluster, which went on without it and may still run.";
         lines.push(warning.to_owned());
     }
-    let condition = if stopped.pending.is_some() {
+    let condition = if flags.is_drill {
+        "Use --apply only if this directory is a copy. Its next start will:"
+    } else if stopped.has_plan {
         "A recovery is stored already. The server's next start will:"
     } else {
         "If most voters can come back, start them instead. Otherwise use --apply on one server only: the one \
          whose last entry has the highest term, and then the highest index. Its next start will:"
     };
-    lines.extend([
-        condition.to_owned(),
-        format!(
-            "  back up the data in {}",
-            dir.join(&intent.backup).display()
-        ),
-        format!("  continue from this server; any writes after index {index} will be lost"),
-    ]);
+    lines.push(condition.to_owned());
+    if stopped.can_start && !flags.is_drill {
+        lines.push(
+            "  ask the old servers, the bucket and the cloud, and stop if the old cluster runs"
+                .to_owned(),
+        );
+    }
+    let backup = dir.join(stopped.backup_folder());
+    lines.push(format!("  back up the data in {}", backup.display()));
+    lines.push(if flags.is_drill {
+        format!("  start an unrelated cluster with the data up to index {index}")
+    } else {
+        format!("  continue from this server; any writes after index {index} will be lost")
+    });
     lines
 }

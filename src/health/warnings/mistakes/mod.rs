@@ -29,6 +29,8 @@ const TWO_CLUSTERS: &str =
 /// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
 pub(super) fn held_clients(cluster: &Cluster, recovery: &RecoveryStatus) -> Option<Warning> {
     cluster.local()?;
+    // A server that is only joining a successor holds its predecessor's clients too, and has no file.
+    cluster.membership.cluster()?;
     let old = cluster.membership.predecessors().held()?;
     if recovery.state.is_successor {
         return None;
@@ -158,8 +160,8 @@ fn advice_for_server(
     let predecessors = cluster.membership.predecessors();
     match predecessors.clients_follow(theirs) {
         Some(true) => format!(
-            "This cluster is already named as its successor, so its clients follow, and this warning \
-             ends by itself. Only if one of its servers still runs, run `{RECOVER}` there."
+            "This cluster has replaced that one, whose clients follow once it has no leader. If its \
+             servers still run, `{RECOVER}` here compares the two, and shows how to keep either."
         ),
         Some(false) => "This cluster is named as its successor, and holds its clients until the \
             backup is restored. See the warning clients-held or restore-waiting."
@@ -167,7 +169,7 @@ fn advice_for_server(
         None if has_caught_up(theirs, ours) => format!(
             "That cluster has continued the same history elsewhere, so each may accept writes that the \
              other lacks. If these servers have restored an old copy of the store, give all of them \
-             the right backup.url. Then run `{RECOVER}` here."
+             the right backup.url. `{RECOVER}` here compares the two, and shows how to keep either."
         ),
         None if cluster.membership.ignored_clusters.contains(&theirs) => format!(
             "The store does not know that cluster, so its clients stay out. Correct their `retry_join`, \

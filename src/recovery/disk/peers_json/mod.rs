@@ -17,6 +17,7 @@ use aws_lc_rs::digest;
 use quorate_autojoin::autopilot::majorities_meet;
 use quorate_autojoin::bootstrap::MEMBERS_MAX;
 use quorate_base::datadir::{DataDir, DataDirError, failed};
+use quorate_base::host::Location;
 use quorate_base::log::info;
 use quorate_base::types::{ClusterId, RaftId, join_with};
 use quorate_discovery::decode_text;
@@ -24,11 +25,12 @@ use quorate_raft::Peer;
 use quorate_raft::offline::{Stored, StoredPeer, Upto};
 use serde::Deserialize;
 
-use super::{Intent, RecoverError, Stopped, backup, describe};
+use super::{Flags, Intent, Ordered, RecoverError, Stopped, StoredPlan, backup, describe};
 
 /// Maximum size of `peers.json` in bytes, far more than any cluster needs.
 const BYTES_MAX: u64 = 64 * 1024;
 
+const NAME: &str = "peers.json";
 const INFO_NAME: &str = "peers.info";
 /// The text of `peers.info`.
 const INFO: &str = "\
@@ -61,27 +63,31 @@ struct Entry {
 }
 
 /// Deletes `peers.json` if this server has never run before. Does blocking I/O.
-pub(super) fn remove_before_first_start(path: &Path) -> Result<(), RecoverError> {
+pub(super) fn remove_before_first_start(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     if info_file(path).exists() || !file(path).exists() {
         return Ok(());
     }
-    remove(path)?;
+    remove(dir)?;
     info!(target: "agent.server", "deleted peers.json file (see peers.info for details)");
     Ok(())
 }
 
-/// Stores the recovery that `peers.json` asks for. On the server's first start, only creates `peers.info`, which
-/// marks the server as having run before. Does blocking I/O.
-pub(super) fn store_intent(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
+/// Returns the recovery that `peers.json` asks for. On the server's first start, only creates `peers.info`,
+/// which marks the server as having run before. Does blocking I/O.
+pub(super) fn plan(dir: &DataDir, location: &Location) -> Result<Option<Ordered>, RecoverError> {
+    let Some(path) = location.real_path() else {
+        return Ok(None);
+    };
     if !info_file(path).exists() {
-        return Ok(dir.put_file(backup::RAFT, INFO_NAME, INFO.as_bytes(), true)?);
+        dir.put_file(backup::RAFT, INFO_NAME, INFO.as_bytes(), true)?;
+        return Ok(None);
     }
     if !file(path).exists() {
-        return Ok(());
+        return Ok(None);
     }
     info!(target: "agent.server", "found peers.json file, recovering Raft configuration...");
     let entries = parse(&read(&file(path))?)?;
-    let found = match Stopped::read(dir, path) {
+    let found = match Stopped::read(dir, location) {
         Err(RecoverError::NoCluster { .. }) => return Err(RecoverError::NoState),
         other => other?,
     };
@@ -104,19 +110,26 @@ pub(super) fn store_intent(dir: &DataDir, path: &Path) -> Result<(), RecoverErro
         to: next_cluster(found.cluster, &found.stored, &peers),
         peers,
         upto,
-        backup: backup::name(found.cluster, found.stored.last),
+        backup: found.backup_folder(),
         is_from_file: true,
     };
-    Ok(intent.store(dir)?)
+    let plan = StoredPlan {
+        from_file: Some(intent),
+        ..found.plan(Flags::default())
+    };
+    Ok(Some(Ordered {
+        plan,
+        server: found,
+    }))
 }
 
-/// Removes `peers.json`.
-pub(super) fn remove(path: &Path) -> Result<(), DataDirError> {
-    let file = file(path);
-    if file.exists() {
-        std::fs::remove_file(&file).map_err(failed("remove", &file))?;
+/// Removes `peers.json`, and returns whether it existed.
+pub(super) fn remove(dir: &DataDir) -> Result<bool, DataDirError> {
+    let exists = dir.path().is_some_and(|path| file(path).exists());
+    if exists {
+        dir.remove_file(backup::RAFT, NAME)?;
     }
-    backup::sync(&path.join(backup::RAFT))
+    Ok(exists)
 }
 
 fn info_file(path: &Path) -> PathBuf {
@@ -124,7 +137,7 @@ fn info_file(path: &Path) -> PathBuf {
 }
 
 fn file(path: &Path) -> PathBuf {
-    path.join(backup::RAFT).join("peers.json")
+    path.join(backup::RAFT).join(NAME)
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, RecoverError> {

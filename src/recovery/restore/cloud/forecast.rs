@@ -13,7 +13,6 @@ use tokio::time::{Instant, sleep};
 use super::CloudCheck;
 use super::leftovers::Leftovers;
 use crate::restore::advice::NEEDS_OPERATOR;
-use crate::restore::at_bootstrap::RestoreInputs;
 use crate::restore::observe::READ_INTERVAL;
 use crate::server::ServerRecovery;
 
@@ -23,13 +22,13 @@ const PASSING: Duration = Duration::from_mins(2);
 
 /// Runs until the agent stops, or returns at once if the settings rule an automatic restore out.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn forecast(recovery: &ServerRecovery, inputs: &RestoreInputs, stores: &Stores) {
+pub(crate) async fn forecast(recovery: &ServerRecovery, stores: &Stores) {
     let raft = &recovery.raft;
     let backups = &recovery.backups;
     if !backups.obeys_store || !recovery.config.cloud.enabled {
         return;
     }
-    let cloud_check = CloudCheck::new(recovery, inputs, stores);
+    let cloud_check = CloudCheck::new(recovery, stores);
     let mut silent_since = BTreeMap::new();
     let mut failing_since = None::<Instant>;
     loop {
@@ -45,7 +44,7 @@ pub(crate) async fn forecast(recovery: &ServerRecovery, inputs: &RestoreInputs, 
             }
         };
         let asked = async {
-            cloud_check.ask_cloud(&manifest.servers).await?;
+            recovery.ask_cloud(&manifest.servers).await?;
             // A server that is down is no leftover while it belongs to the cluster.
             let mut known = cloud_check.answering();
             let servers = raft.status().peers;

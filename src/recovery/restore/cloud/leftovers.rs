@@ -63,7 +63,7 @@ impl CloudCheck<'_> {
         };
         let mut machines = Vec::new();
         for query in &self.stores.queries {
-            let list = self.inputs.directory.new_list(query).await;
+            let list = self.recovery.directory.new_list(query).await;
             if let Some(error) = list.error() {
                 return Err(CloudError::PartialList(chain(error)));
             }

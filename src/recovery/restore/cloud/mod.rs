@@ -12,14 +12,12 @@ use std::time::Duration;
 
 use quorate_backup::observed::CloudReport;
 use quorate_backup::{Machine, Manifest, Server};
-use quorate_base::host::lock;
 use quorate_base::types::{chain, short_list};
 use quorate_directory::{CONFIRMATION, Verdict};
 use quorate_discovery::MachineId;
 use quorate_server::serve::backups::Stores;
 use tokio::time::Instant;
 
-use super::at_bootstrap::RestoreInputs;
 use crate::server::ServerRecovery;
 
 /// No cloud denies a machine that has existed for this long.
@@ -27,7 +25,7 @@ pub(super) const NEW_MACHINE_TIME: Duration = Duration::from_mins(5);
 
 /// Why the cloud cannot confirm that a cluster's machines are gone.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CloudError {
+pub(crate) enum CloudError {
     #[error("no cloud can confirm that, because cloud.enabled is off")]
     Disabled,
     #[error(
@@ -52,21 +50,15 @@ pub(super) enum CloudError {
 /// Asks the cloud about the servers of a cluster.
 pub(super) struct CloudCheck<'a> {
     recovery: &'a ServerRecovery,
-    inputs: &'a RestoreInputs,
     stores: &'a Stores,
     /// The servers that were all gone in each round since that time.
     gone: Option<(Vec<Server>, Instant)>,
 }
 
 impl<'a> CloudCheck<'a> {
-    pub(super) fn new(
-        recovery: &'a ServerRecovery,
-        inputs: &'a RestoreInputs,
-        stores: &'a Stores,
-    ) -> Self {
+    pub(super) const fn new(recovery: &'a ServerRecovery, stores: &'a Stores) -> Self {
         Self {
             recovery,
-            inputs,
             stores,
             gone: None,
         }
@@ -74,18 +66,16 @@ impl<'a> CloudCheck<'a> {
 
     pub(super) fn forget(&mut self) {
         self.gone = None;
-        lock(&self.recovery.backups.existing_machines).clear();
     }
 
     /// Asks about these `servers` of the manifest's cluster, no more often than the cloud allows.
     pub(super) async fn report(&mut self, manifest: &Manifest, servers: &[Server]) -> CloudReport {
         let before = self.gone.take();
         let before = before.filter(|(gone, _)| servers.iter().all(|server| gone.contains(server)));
-        let (mut lag, existing) = match Box::pin(self.ask_cloud(servers)).await {
+        let (mut lag, existing) = match Box::pin(self.recovery.ask_cloud(servers)).await {
             Ok(answer) => answer,
             Err(why) => return CloudReport::Unknown(why.to_string()),
         };
-        lock(&self.recovery.backups.existing_machines).clone_from(&existing);
         if !existing.is_empty() {
             let existing = short_list(existing);
             return CloudReport::Exists(format!(
@@ -121,31 +111,29 @@ impl<'a> CloudCheck<'a> {
             CloudReport::Unconfirmed
         }
     }
+}
 
+impl ServerRecovery {
     /// Returns for how long the cloud has to repeat that the machines are gone, and the machines that it lists.
-    async fn ask_cloud(&self, servers: &[Server]) -> Result<(Duration, Vec<String>), CloudError> {
-        let Self {
-            recovery, stores, ..
-        } = *self;
+    pub(crate) async fn ask_cloud(
+        &self,
+        servers: &[Server],
+    ) -> Result<(Duration, Vec<String>), CloudError> {
         if servers.is_empty() {
             return Ok((Duration::ZERO, Vec::new()));
         }
-        let config = &recovery.config.cloud;
+        let config = &self.config.cloud;
         if !config.enabled {
             return Err(CloudError::Disabled);
         }
         let unasked = |error| CloudError::Request(chain(&error));
         let named = config.provider.as_deref();
-        let cloud = self
-            .inputs
-            .directory
-            .own_cloud(named, &stores.queries)
-            .await;
+        let cloud = self.directory.own_cloud(named, &self.queries()).await;
         let cloud = cloud.map_err(|error| match config.provider {
             Some(_) => unasked(error),
             None => CloudError::Undetected,
         })?;
-        let own = self.inputs.machine.id();
+        let own = self.machine.id();
         if own.id.is_empty() {
             return Err(CloudError::OwnMachineUnknown);
         }
@@ -158,11 +146,7 @@ impl<'a> CloudCheck<'a> {
                 })?;
             machines.push(MachineId { scope, id });
         }
-        let findings = self
-            .inputs
-            .directory
-            .verdicts(&cloud, &own, &machines)
-            .await;
+        let findings = self.directory.verdicts(&cloud, &own, &machines).await;
         let findings = findings.map_err(unasked)?;
         let mut longest = Duration::ZERO;
         let mut existing = Vec::new();

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 /// What may keep a server from serving its data.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct RestoreState {
     /// Whether this server's cluster may have begun as the successor that restores a backup.
     pub is_successor: bool,
@@ -26,12 +27,14 @@ pub struct RestoreState {
     pub has_moved: bool,
     /// Whether the store has shown that this server's cluster was replaced.
     pub is_fenced: bool,
+    /// Whether an operator has just chosen the other side of a split.
+    pub is_yielding: bool,
 }
 
 impl RestoreState {
     /// Whether this server must neither serve nor store backups.
     pub const fn may_be_replaced(self) -> bool {
-        self.has_moved || self.is_fenced
+        self.has_moved || self.is_fenced || self.is_yielding
     }
 
     fn awaits_restore(self, raft: &Raft) -> bool {
@@ -47,8 +50,6 @@ pub struct BackupStatus {
     pub manifest: Mutex<Option<Manifest>>,
     /// The errors by destination. That of the manifest has none.
     errors: Mutex<BTreeMap<Option<usize>, Warning>>,
-    /// The old cluster's machines that still existed when the cloud was last asked.
-    pub existing_machines: Mutex<Vec<String>>,
     /// Tells that the store had no manifest, and so may have lost its backups too.
     pub manifest_created: Notify,
     /// Tells that this leader has restored an operator's snapshot.

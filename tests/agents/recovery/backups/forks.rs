@@ -112,8 +112,9 @@ async fn replaced_cluster_stops_serving_until_one_command_brings_it_back() {
     site.world.recover(1, "-keep").await;
     assert_eq!(first_answer(&old, "k").await, "kept");
     assert!(index(&old).await > issued);
+    let kept = old.cluster_id().await;
     successor.restart();
-    explains(&successor, &["has replaced this cluster", &id]).await;
+    explains(&successor, &["has replaced this cluster", &kept]).await;
 }
 
 #[cfg(feature = "aws")]

@@ -49,9 +49,16 @@ impl Site {
         self.server_with(n, &[RESTORES, "-bootstrap-expect=1"])
     }
 
+    /// The flags that give a server this store.
+    pub(super) fn flags(&self) -> [String; 2] {
+        [
+            format!("-backup-url={}", self.url),
+            format!(r#"-hcl=backup {{ key = "{KEY}" interval = "1s" retain = 2 }}"#),
+        ]
+    }
+
     pub(crate) fn server_with(&self, n: u8, more: &[&str]) -> Agent {
-        let url = format!("-backup-url={}", self.url);
-        let block = format!(r#"-hcl=backup {{ key = "{KEY}" interval = "1s" retain = 2 }}"#);
+        let [url, block] = self.flags();
         let flags = [&["-server", &url, &block], more].concat();
         self.world.agent_in(n, &flags, self.env.clone())
     }
@@ -117,7 +124,7 @@ impl Site {
     }
 
     /// Checks that a leader objects when the plan is applied.
-    async fn is_objected_to(&self, n: u8, flags: &str) {
+    pub(super) async fn is_objected_to(&self, n: u8, flags: &str) {
         let plan = self.world.recovery_plan(n, flags).await;
         let refused = self.world.apply_plan(n, &plan).await;
         assert!(

@@ -78,7 +78,8 @@ async fn stray_client_is_named_and_stays_out_while_the_backup_is_restored() {
     let ignored = new.logged("ignoring clients of other clusters").await;
     assert!(ignored.contains(&stray), "{ignored}");
     explains(&new, &["founding-blocked", &id]).await;
-    site.replace(4, &id).await;
+    site.refuses(4, "", "another retry_join").await;
+    site.replace_with(4, "-force", &id).await;
     assert_eq!(first_answer(&new, "k").await, "kept");
     explains(&new, &["backup-restored", "other-cluster", "n9", &stray]).await;
     assert_eq!(client.cluster_id().await, stray);

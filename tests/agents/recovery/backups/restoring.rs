@@ -20,7 +20,8 @@ async fn new_servers_wait_for_one_command_and_never_show_an_empty_state() {
     let [a, b] = [2, 3].map(|n| format!("-retry-join={}", site.world.addr(n)));
     let new = [2, 3].map(|n| site.server_with(n, &[RESTORES, "-bootstrap-expect=2", &a, &b]));
     explains(&new[1], &["founding-blocked", "cloud.enabled", RECOVER]).await;
-    site.replace(3, &id).await;
+    // The old server had no `retry_join`.
+    site.replace_with(3, "-force", &id).await;
     let answers = [&new[0], &new[1], &client].map(|agent| first_answer(agent, "k"));
     assert_eq!(futures_util::future::join_all(answers).await, ["kept"; 3]);
     let index = new[0].header("/v1/kv/k", "x-consul-index").await;

@@ -49,7 +49,8 @@ async fn followers_store_the_last_writes_if_only_the_leader_lacks_the_store() {
 
     let new = site.server_in("home-2", 4, &["-bootstrap-expect=1"]);
     explains(&new, &["restore-waiting"]).await;
-    site.replace(4, &id).await;
+    // The new server lacks the old servers' `retry_join`.
+    site.replace_with(4, "-force", &id).await;
     assert_eq!(first_answer(&new, "k").await, "last");
     new.logged("no write is lost").await;
 }

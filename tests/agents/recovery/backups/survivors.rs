@@ -64,7 +64,9 @@ async fn kept_server_takes_the_store_from_the_successor_that_is_given_up() {
     );
     let kept = store_passes_to(&site, &servers[0]).await;
     servers[2].restart();
-    explains(&servers[2], &["has replaced this cluster", &kept]).await;
+    servers[2].logged("setting this server's data aside").await;
+    servers[2].write("back", "1").await;
+    assert_eq!(servers[2].cluster_id().await, kept);
 }
 
 #[tokio::test]

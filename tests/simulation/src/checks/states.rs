@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_base::types::{Health, Session, SessionBehavior};
+use quorate_base::types::{ClusterId, Health, Session, SessionBehavior};
 use quorate_state::{Answer, CatalogNode, Query, SessionsOf, State};
 
 use super::{Check, View};
@@ -20,6 +20,8 @@ pub struct States {
     reached: BTreeMap<u64, State>,
     /// Each server's start, and the end of its log, at the last survey.
     logs: BTreeMap<usize, (Option<u64>, u64)>,
+    /// A cluster whose survivor still runs. The successor has another state at the survivor's last index.
+    pub lost: Option<ClusterId>,
 }
 
 impl Default for States {
@@ -27,6 +29,7 @@ impl Default for States {
         Self {
             reached: [(0, State::default())].into(),
             logs: BTreeMap::new(),
+            lost: None,
         }
     }
 }
@@ -37,8 +40,15 @@ impl States {
         self.reached.values().next_back().unwrap()
     }
 
+    fn is_lost(&self, server: &Computer) -> bool {
+        self.lost.is_some() && server.cluster() == self.lost
+    }
+
     /// Takes a server's state if it is the newest, and tells the programs what they need of it.
     pub fn follow(&mut self, server: &Computer, history: &History) {
+        if self.is_lost(server) {
+            return;
+        }
         let (last, before) = self.reached.last_key_value().unwrap();
         let newer = server.with_raft(|raft| {
             let index = *raft.applied().borrow();
@@ -68,7 +78,7 @@ impl States {
         for (at, server) in view.servers() {
             let own =
                 server.with_raft(|raft| (*raft.applied().borrow(), raft.state(), raft.status()));
-            let Some((index, state, status)) = own else {
+            let Some((index, state, status)) = own.filter(|_| !self.is_lost(server)) else {
                 continue;
             };
             if let Some(first) = self.reached.get(&index) {

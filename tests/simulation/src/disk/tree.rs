@@ -181,37 +181,6 @@ impl Tree {
         Ok(())
     }
 
-    /// Copies a file or a directory to the real file system.
-    pub fn copy_out(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let node = self.find(from)?;
-        if !node.get().is_dir {
-            return std::fs::write(to, &node.get().bytes);
-        }
-        std::fs::create_dir_all(to)?;
-        let mut entries = self.list(from)?.into_iter();
-        entries.try_for_each(|entry| self.copy_out(&entry, &to.join(entry.file_name().unwrap())))
-    }
-
-    /// Durably copies a file or a directory from the real file system.
-    pub fn copy_in(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        let node = if from.is_dir() {
-            Node::dir()
-        } else {
-            Node::default()
-        };
-        self.change(&[(to, Some(node.clone()))])?;
-        if from.is_dir() {
-            for entry in from.read_dir()? {
-                let entry = entry?;
-                self.copy_in(&entry.path(), &to.join(entry.file_name()))?;
-            }
-        } else {
-            node.get().bytes = std::fs::read(from)?;
-            node.get().sync();
-        }
-        self.sync_dir(to.parent().unwrap())
-    }
-
     /// Durably removes a path, if it exists.
     pub fn erase(&mut self, path: &Path) {
         if self.change(&[(path, None)]).is_ok() {

@@ -2,8 +2,6 @@
 
 use bytes::Bytes;
 use quorate_api::backups::Source;
-use quorate_base::datadir::DataDir;
-use quorate_base::host::Location;
 use quorate_base::types::{ClusterId, INDEX_GAP};
 use serde_json::Value;
 
@@ -120,20 +118,23 @@ pub fn recover_quorum(run: &mut impl Run, family: char) -> Option<()> {
     run.pass(2 * LAG_MS);
     let kept = run.world().now - LAG_MS;
     let written = run.world_mut().begin_recovery(family, kept);
-    let (_, servers) = lose_servers(run, family, 1)?;
+    let (old, servers) = lose_servers(run, family, 1)?;
     run.pass(3_000);
     let world = run.world_mut();
     let survivor = world.server_numbers(family)[0];
-    world.computers[survivor].kill();
     world.replace_cluster(family);
-    world.computers[survivor].disk.with_real_directory(|dir| {
-        // The server's start would do the second step, but only on a real disk.
-        let intent = quorate_recovery::disk::apply(dir).unwrap();
-        let open = DataDir::open(Location::real(dir)).unwrap();
-        intent.carry_out(&open, dir, 0).unwrap();
-    });
+    world.family(family).states.lost = Some(old);
     world.family(family).conditions.has_continued_from_disk = true;
-    world.start(survivor);
+    recover(run, family, Source::Own, old)?;
+    run.expect(
+        VOTERS_MS,
+        "a recovery: the survivor keeps its cluster",
+        |it| {
+            it.computers[survivor]
+                .cluster()
+                .is_some_and(|now| now != old)
+        },
+    )?;
     for _ in 1..servers.len() {
         run.launch_server(family);
     }

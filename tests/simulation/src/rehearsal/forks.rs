@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use quorate_api::backups::Source;
+use quorate_api::backups::{Choice, Source};
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
@@ -32,6 +32,8 @@ counted! {
         StoreHasThousandEarlierClusters,
         LeaderLosesTheStoreBeforeTheNight,
         MachinesAreReimaged,
+        OperatorRecoversServerThatIsCutOff,
+        MajorityReturnsAfterRecovery,
     }
 }
 
@@ -51,6 +53,8 @@ pub fn run(seed: u64) {
         Fork::StoreHasThousandEarlierClusters => run.compare_nights(),
         Fork::LeaderLosesTheStoreBeforeTheNight => run.stop_while_leader_lacks_store(),
         Fork::MachinesAreReimaged => run.reimage(),
+        Fork::OperatorRecoversServerThatIsCutOff => run.recover_beside_leader(),
+        Fork::MajorityReturnsAfterRecovery => run.return_after_recovery(),
     }
 }
 
@@ -73,9 +77,85 @@ impl Run {
                 crate::story::fail(&format!("raft recover: {error}"));
             }
         });
-        // The command listens for an objection.
+        // The command waits for an objection.
         self.pass(8_000);
         self.until(Check::ClusterReturns, 35_000, |run| run.serves(ISOLATED));
+    }
+
+    /// The cloud has the other machines, and their leader reaches the store.
+    fn recover_beside_leader(&mut self) {
+        let mut servers = self.world.server_numbers(FAMILY);
+        let lone = servers.remove(self.world.rng.random_range(0..3));
+        self.cut_off(lone);
+        self.pass(15_000);
+        for (is_forced, expected) in [(false, "cloud still has machines"), (true, "has objected")] {
+            let outcome = self.continue_from(lone, is_forced);
+            let is_refused = outcome.as_ref().is_err_and(|why| why.contains(expected));
+            Check::LivingClusterIsNotReplaced.that(is_refused, || format!("{outcome:?}"));
+        }
+        self.world.net.heal();
+        self.until(Check::EveryServerVotes, RETURN_MS, |run| {
+            run.world.computers[lone].is_ready() && run.world.has_all_voters(FAMILY)
+        });
+        self.check_writes(|_| false);
+    }
+
+    /// Two servers are stopped, and return with or without a way to the store.
+    fn return_after_recovery(&mut self) {
+        let mut stopped = self.world.server_numbers(FAMILY);
+        let survivor = stopped.remove(self.world.rng.random_range(0..3));
+        let old = self.world.computers[survivor].cluster();
+        let lost_at = self.world.now;
+        for at in &stopped {
+            self.world.computers[*at].cut_power(&self.world.net);
+        }
+        self.pass(15_000);
+        if let Err(error) = self.continue_from(survivor, true) {
+            return crate::story::fail(&format!("raft recover -force: {error}"));
+        }
+        self.pass(1_000);
+        if self.world.rng.random() {
+            let ips = stopped.iter().map(|at| self.world.computers[*at].ip);
+            self.vendor.records().store.cut_off(ips.collect());
+        }
+        stopped.iter().for_each(|at| self.world.start(*at));
+        for _ in 0..RETURN_MS / 1_000 {
+            self.pass(1_000);
+            let leads_old_cluster = |server: &Computer| {
+                server.cluster() == old && server.raft_status().is_some_and(|raft| raft.is_leader())
+            };
+            let has_leader = self.world.members(FAMILY).any(leads_old_cluster);
+            Check::ReplacedClusterStops.that(!has_leader, || "it has elected a leader".to_owned());
+        }
+        self.check_writes(|time| (lost_at - 1_000..=lost_at).contains(&time));
+    }
+
+    /// Runs `raft recover -keep` on a server, and waits for its outcome.
+    fn continue_from(&mut self, at: usize, is_forced: bool) -> Result<(), String> {
+        let choice = Choice {
+            source: Source::Own,
+            is_forced,
+            ..Choice::default()
+        };
+        let server = &self.world.computers[at];
+        let agent = server.agent().ok_or("the server does not run")?;
+        let (sender, mut outcome) = tokio::sync::oneshot::channel();
+        server.spawn(async move { drop(sender.send(agent.recover_with(choice).await)) });
+        for _ in 0..RETURN_MS / 1_000 {
+            self.pass(1_000);
+            if let Ok(outcome) = outcome.try_recv() {
+                return outcome;
+            }
+        }
+        Err("the command does not end".to_owned())
+    }
+
+    fn cut_off(&self, at: usize) {
+        let ip = self.world.computers[at].ip;
+        for other in self.world.members(FAMILY).filter(|other| other.ip != ip) {
+            self.world.net.cut(ip, other.ip, What::All);
+            self.world.net.cut(other.ip, ip, What::All);
+        }
     }
 
     fn revert_all(&mut self) {
