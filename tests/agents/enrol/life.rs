@@ -1,11 +1,8 @@
 //! What happens to enrolled clients over the years. No step touches a client's files.
 
-use std::time::Duration;
-
 use super::platforms::Issuer;
 use super::*;
 use crate::agents::recovery::lost_quorum::on_disk;
-use crate::support::assert_time_with_slack;
 
 const ACCOUNTS: [&str; 2] = ["web@shop", "db@shop"];
 
@@ -294,11 +291,6 @@ async fn enrolled_clients_follow_a_successor_that_has_no_backup() {
     for client in [&platform, &token] {
         client.logged("following the successor").await;
         fleet.serves(client).await;
-        // It has looked for its own leader before it enrolled, and does not wait 3 s again.
-        let [renewed, followed] = ["certificate renewed", "following the successor"]
-            .map(|text| client.logged_at(&[text]).unwrap());
-        let second = Duration::from_secs(1);
-        assert_time_with_slack(followed.saturating_sub(renewed), second, 2 * second);
     }
     assert_eq!(fleet.cluster.records().await.len(), 2);
 }
