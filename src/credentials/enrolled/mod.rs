@@ -174,8 +174,9 @@ impl CredentialRenewer {
         let inputs = &self.inputs;
         if self.rights.as_ref() != Some(grant) {
             self.rights = Some(grant.clone());
-            inputs.tokens.set_rights(Authorizer::new(grant));
+            // Stored first, so that a restart never forgets rights that the client has already used.
             inherit::store_rights(&inputs.dir, grant.clone()).await;
+            inputs.tokens.set_rights(Authorizer::new(grant));
         }
         let next = inherit::derive(known, grant);
         if next != known {
