@@ -26,6 +26,7 @@ use crate::succession::ELECTION;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const WARNING_SOURCE: &str = "stored-plan";
+const HELD: &str = "another recovery has begun, and may have continued from another survivor";
 
 /// How an attempt has ended.
 enum Outcome {
@@ -98,6 +99,11 @@ impl ServerRecovery {
             Err(Halt::MajorityAnswers) => return cancelled("most voters of the cluster answer"),
             Err(Halt::Recovered) => return cancelled("the cluster was recovered elsewhere"),
         };
+        // A survivor that is restarting as the successor is silent, but has held this server before.
+        // So the hold is read after the survey.
+        if self.bootstrap.is_held() {
+            return Outcome::Waits(HELD.to_owned());
+        }
         let Some(intent) = &stored.from_file else {
             let agreed = Agreement {
                 plan: &plan,
