@@ -172,9 +172,11 @@ async fn plan_shows_both_sides_and_the_old_side_can_be_kept() {
     meet(&client, &lone).await;
     make_leader(&majority[0]).await;
     world.recover(3, &format!("-keep={old}")).await;
-    let followed = client.logged("following the successor").await;
-    assert!(!followed.contains(&successor), "{followed}");
     lone.holds("of/majority").await;
+    lone.write("after", "1").await;
+    client.holds("after").await;
+    let log = client.log_text();
+    assert!(!log.contains(&format!("cluster_id={successor}")), "{log}");
     assert_eq!(lone.read("of/lone").await.0, 404);
     has_data(&lone).await;
     explains(&lone, &["writes-lost", &successor]).await;
